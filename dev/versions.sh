@@ -80,7 +80,5 @@ APIDIFF_VERSION=v0.0.0-20261211212107-2c960c75c82f
 LIBRARY_KADM_VERSION=v1.18.0
 LIBRARY_KMSG_VERSION=v1.14.0
 
-# The releases whose users must be able to upgrade, oldest first. The API check and the upgrade tests cover each.
-RELEASED_COMMITS=6cf61d8,66410a9,79f214bc,88c3a8a2,68e441ea,76000fd7
-# The last release whose internal types are API even where only the relay's own accessors lead to them (dev/apimoves).
-FROZEN_INTERNALS_COMMIT=68e441ea
+# Every release, oldest first. The tests read what each has stored, and compare behaviour with the last one alone.
+RELEASED_COMMITS=6cf61d8,66410a9,79f214bc,88c3a8a2,68e441ea,76000fd7,4d692a09

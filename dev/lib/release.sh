@@ -5,8 +5,8 @@
 IFS=, read -ra RELEASED <<<"$RELEASED_COMMITS"
 RELEASED_MODULES=(. payload relay inbox/observe)
 
-# Packages of a release that export nothing, and so may move or disappear.
-NOT_API=(dev relay/sim relay/consumersim relay/consumertest relay/librarytest)
+# Findings of apidiff, as it prints them, for which docs/migrate/upgrading.md has a step. Empty this at a release.
+ANNOUNCED_API_CHANGES=()
 
 release_dir() { echo "$CACHE_DIR/release-$1"; }
 
@@ -24,7 +24,7 @@ in_release() {
 unpack_release() {
     git -C "$ROOT" cat-file -e "$1^{commit}" ||
         die "cannot read the released commit $1; in a shallow clone, run git fetch --unshallow"
-    mkdir -p "$2" && git -C "$ROOT" archive "$1" | tar -x -C "$2" && (cd "$2" && rm -rf "${NOT_API[@]}")
+    mkdir -p "$2" && git -C "$ROOT" archive "$1" | tar -x -C "$2"
 }
 
 # build_release COMMIT… puts each release's binary into its directory.
@@ -39,27 +39,14 @@ build_release() {
 # export_api MODULE FILE describes the module in the current directory.
 export_api() { standalone tool apidiff -m -w "$2" "$1"; }
 
-# review_moves COMMIT OLD NEW reads apidiff's findings and replaces those about types that have moved; see dev/apimoves.
-review_moves() {
-    local program=$WORK/apimoves later=false
-    [[ -x $program ]] || GOWORK=off go -C "$ROOT/dev/apimoves" build -o "$program" . || return 1
-    [[ ${RELEASED_COMMITS#*"$FROZEN_INTERNALS_COMMIT"}, != *",$1,"* ]] || later=true
-    "$program" -stop-at-accessors="$later" "${@:2}"
-}
-
-# check_api DIR fails if a module's API is incompatible with any release. apidiff itself exits with 0 either way.
+# check_api DIR fails if a module breaks a name that the newest release's manual shows. apidiff exits with 0 either way.
 check_api() (
-    local module commit old changes new=$WORK/current.api failed=0
+    local module old changes release new=$WORK/current.api
+    release=$(release_dir "${RELEASED[-1]}")
+    old=$release/$1/api-$APIDIFF_VERSION-$GO_VERSION
     cd "$ROOT/$1" && module=$(GOWORK=off go list -m) && export_api "$module" "$new" || return 1
-    for commit in "${RELEASED[@]}"; do
-        in_release "$commit" . true || return 1
-        [[ -e $(release_dir "$commit")/$1/go.mod ]] || continue # the module is newer than the release
-        old=$(release_dir "$commit")/$1/api-$APIDIFF_VERSION-$GO_VERSION
-        in_release "$commit" "$1" cached "$old" export_api "$module" || return 1
-        changes=$(tool apidiff -m -incompatible "$old" "$new" 2>&1) || changes+=$'\napidiff failed'
-        # The quickstart is a program, which nothing can import, and has become a module of its own.
-        changes=$(sed '/^Ignoring internal package/d; /\/examples\/quickstart: removed$/d' <<<"$changes" | review_moves "$commit" "$old" "$new") || return 1
-        [[ -z $changes ]] || { printf '%s, compared with %s:\n%s\n' "$module" "$commit" "$changes" && failed=1; }
-    done
-    return "$failed"
+    in_release "${RELEASED[-1]}" "$1" cached "$old" export_api "$module" || return 1
+    changes=$(tool apidiff -m -incompatible "$old" "$new" 2>&1) || changes+=$'\napidiff failed'
+    changes=$(awk -v module="$1" -f "$DEV_DIR/lib/documented.awk" "$release"/README.md "$release"/docs/*.md "$release"/docs/*/*.md - <<<"$changes") || return 1
+    ! grep -vxF -f <(printf '%s\n' '' "${ANNOUNCED_API_CHANGES[@]}") <<<"$changes"
 )

@@ -116,7 +116,7 @@ share_binary() {
 }
 
 # The full tier takes hours, so its parts can be run one at a time.
-FULL_PARTS=(race simulations fixed-seeds big-tables memory mixed-fleets broker-kill alerts python spring library-drivers older-servers mutations fuzzing)
+FULL_PARTS=(race simulations fixed-seeds big-tables memory mixed-fleet broker-kill alerts python spring library-drivers older-servers mutations fuzzing)
 
 tier_full() {
     local part
@@ -183,14 +183,10 @@ is_selected() { [[ " ${SELECTED[*]} " == *" $ROOT/$1 "* ]]; }
 runs_older_relay() { tests_mention "$1" POSTRIDER_CRASH_OLDER; }
 kills_broker() { tests_mention "$1" POSTRIDER_TEST_KAFKA_TO_KILL; }
 
-full_mixed_fleets() {
-    local commit
+full_mixed_fleet() {
     is_selected relay/internal/tests/crash || return 0
-    for commit in "${RELEASED[@]}"; do
-        stage "build $commit" build_release "$commit"
-        POSTRIDER_CRASH_OLDER=$(release_dir "$commit")/postrider \
-            run_tests "mixed-fleet-$commit" runs_older_relay -run '^TestFleet_Older$'
-    done
+    stage "build ${RELEASED[-1]}" build_release "${RELEASED[-1]}"
+    POSTRIDER_CRASH_OLDER=$(release_dir "${RELEASED[-1]}")/postrider run_tests mixed-fleet runs_older_relay -run '^TestFleet_Older$'
 }
 
 # full_broker_kill gives the test that kills Kafka a broker of its own.

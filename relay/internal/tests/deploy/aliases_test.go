@@ -44,23 +44,19 @@ func (c *cluster) identities(t *testing.T, namespace, name string) map[string]id
 
 func TestDeploy_AliasedChartUpgradesAndGainsASecondRelay(t *testing.T) {
 	c, parent := startCluster(t), parentChart(t, chart)
-	for _, commit := range releasedCharts {
-		t.Run("over "+commit, func(t *testing.T) {
-			namespace := c.namespace(t)
-			c.install(t, namespace, parentChart(t, releasedChart(t, commit)), "--set", "billing.enabled=false")
-			before := c.identities(t, namespace, "shop-postrider")
-			for _, how := range []string{"--reuse-values", "--set=billing.enabled=false", "--set=billing.nameOverride=billing"} {
-				c.install(t, namespace, parent, how)
-				require.Equal(t, before, c.identities(t, namespace, "shop-postrider"), how)
-			}
-			billing, selector := c.identities(t, namespace, "shop-billing"), object{"app.kubernetes.io/name": "billing", "app.kubernetes.io/instance": "shop"}
-			require.Equal(t, selector, billing["services"].Spec.Selector)
-			require.Equal(t, selector, billing["deployments"].Spec.Selector["matchLabels"])
-			require.Equal(t, selector, billing["poddisruptionbudgets"].Spec.Selector["matchLabels"])
-			for name, outbox := range map[string]string{"shop-postrider": "orders", "shop-billing": "billing"} {
-				require.Contains(t, string(c.must(t, http.MethodGet, "/api/v1/namespaces/"+namespace+"/configmaps/"+name, nil)), "name: "+outbox)
-			}
-		})
+	namespace := c.namespace(t)
+	c.install(t, namespace, parentChart(t, releasedChart(t, lastRelease(t))), "--set", "billing.enabled=false")
+	before := c.identities(t, namespace, "shop-postrider")
+	for _, how := range []string{"--reuse-values", "--set=billing.enabled=false", "--set=billing.nameOverride=billing"} {
+		c.install(t, namespace, parent, how)
+		require.Equal(t, before, c.identities(t, namespace, "shop-postrider"), how)
+	}
+	billing, selector := c.identities(t, namespace, "shop-billing"), object{"app.kubernetes.io/name": "billing", "app.kubernetes.io/instance": "shop"}
+	require.Equal(t, selector, billing["services"].Spec.Selector)
+	require.Equal(t, selector, billing["deployments"].Spec.Selector["matchLabels"])
+	require.Equal(t, selector, billing["poddisruptionbudgets"].Spec.Selector["matchLabels"])
+	for name, outbox := range map[string]string{"shop-postrider": "orders", "shop-billing": "billing"} {
+		require.Contains(t, string(c.must(t, http.MethodGet, "/api/v1/namespaces/"+namespace+"/configmaps/"+name, nil)), "name: "+outbox)
 	}
 }
 

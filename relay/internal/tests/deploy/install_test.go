@@ -5,12 +5,19 @@ import (
 	"net/http"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-var releasedCharts = []string{"66410a9", "79f214bc", "88c3a8a2", "68e441ea", "76000fd7"}
+func lastRelease(t *testing.T) string {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), filepath.Join(root, "dev/released")).Output()
+	require.NoError(t, err)
+	commits := strings.Fields(string(out))
+	return commits[len(commits)-1]
+}
 
 // releasedChart returns a directory with the chart of a commit.
 func releasedChart(t *testing.T, commit string) string {
@@ -91,22 +98,19 @@ func TestDeploy_ChartInstalls(t *testing.T) {
 		require.Equal(t, "system-cluster-critical", p.Spec.PriorityClassName)
 	})
 
-	// Users of the released charts had to mount /tmp themselves.
+	// A volume that the user mounts at /tmp replaces that of the chart.
 	const released = `{image: "postrider:1", replicas: "3", resources: null, global: {a: b}, console: {service: true},
   volumes: [{name: tmp, emptyDir: {}}], volumeMounts: [{name: tmp, mountPath: /tmp}]}`
-	for _, commit := range releasedCharts {
-		t.Run("over "+commit, func(t *testing.T) {
-			old, values := releasedChart(t, commit), tempValues(t, released)
-			for _, how := range [][]string{{"--reuse-values"}, {"-f", values}, {"-f", old + "/values.yaml", "-f", values}} {
-				namespace := c.namespace(t)
-				before := c.install(t, namespace, old, "-f", values)
-				objects := c.identities(t, namespace, "shop-postrider")
-				after := c.install(t, namespace, chart, how...)
-				require.Equal(t, objects, c.identities(t, namespace, "shop-postrider"))
-				require.Equal(t, []string{"tmp"}, after.volumesAt("/tmp"))
-				after.Spec.Containers[0].ReadinessProbe = before.Spec.Containers[0].ReadinessProbe
-				require.Equal(t, before, after)
-			}
-		})
-	}
+	t.Run("over the last release", func(t *testing.T) {
+		old, values := releasedChart(t, lastRelease(t)), tempValues(t, released)
+		for _, how := range [][]string{{"--reuse-values"}, {"-f", values}, {"-f", old + "/values.yaml", "-f", values}} {
+			namespace := c.namespace(t)
+			before := c.install(t, namespace, old, "-f", values)
+			objects := c.identities(t, namespace, "shop-postrider")
+			after := c.install(t, namespace, chart, how...)
+			require.Equal(t, objects, c.identities(t, namespace, "shop-postrider"))
+			require.Equal(t, []string{"tmp"}, after.volumesAt("/tmp"))
+			require.Equal(t, before, after)
+		}
+	})
 }

@@ -144,8 +144,8 @@ func TestConsumerWait_OfAnotherClientNamesTheEventAtItsOffset(t *testing.T) {
 	require.NotContains(t, ids, "inbox.stalled")
 }
 
-func TestConsumerWait_LeavesACustomDeadLetterTopicReadableByReleases(t *testing.T) {
-	eachReleaseSince(t, "79f214bc", func(t *testing.T, rel *release) {
+func TestConsumerWait_LeavesACustomDeadLetterTopicReadableByTheLastRelease(t *testing.T) {
+	withLastRelease(t, func(t *testing.T, rel *release) {
 		r := newRig(t, onSQLite)
 		r.ownTable()
 		r.createEffects()

@@ -8,8 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
-
-	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 func TestDropGuard_AllowsDroppingATableThatNeverHeldRows(t *testing.T) {
@@ -113,22 +111,6 @@ func TestDropGuard_AllowsAMappingThatNoLongerNeedsACompanion(t *testing.T) {
 	})
 }
 
-func TestDropGuard_AllowsARollbackAndASecondUpgrade(t *testing.T) {
-	eachDropRig(t, "parked companion", "", func(t *testing.T, d dropRig) {
-		d.hold()
-		d.expireOffsets() // The next relay then decodes every record of the control topic.
-		d.with040(func() {
-			d.empty()
-			require.Empty(t, d.listedIDs("FAILED"))
-			require.Regexp(t, `unreadable progress +0`, d.ok("lanes", "reset", "--dry-run"))
-			d.drainLog()
-		})
-		d.write(3, d.name)
-		d.drainLog()
-		d.requirePublished("e1", "e2", "e3")
-	})
-}
-
 func TestDropGuard_MarkerIsNoEventWhateverTheTypeOfTheID(t *testing.T) {
 	for idType, id := range map[string]string{"NUMERIC(9)": "0", "DATE": "2020-01-01", "TIMESTAMP": "2020-01-01 10:00:00", "VARCHAR(20)": "marker,,,,,,,,"} {
 		t.Run(idType, func(t *testing.T) {
@@ -139,31 +121,13 @@ func TestDropGuard_MarkerIsNoEventWhateverTheTypeOfTheID(t *testing.T) {
 				}
 				d.exec("DROP TABLE box; CREATE TABLE box (id " + idType + " PRIMARY KEY, event_id TEXT, k TEXT, topic TEXT, payload TEXT, created_at TIMESTAMP NULL, sent_at TIMESTAMP NULL)")
 				d.exec("INSERT INTO box VALUES ('" + id + "', 'e1', 'k', 'not a topic', '{}', CURRENT_TIMESTAMP, NULL)")
-				look := func() {
-					d.drainLog()
-					d.ok("status")
-					require.Empty(t, d.listedIDs("FAILED"))
-					require.Equal(t, []string{"e1"}, d.listedIDs("DEAD"))
-				}
-				look()
-				d.with040(look)
+				d.drainLog()
+				d.ok("status")
+				require.Empty(t, d.listedIDs("FAILED"))
+				require.Equal(t, []string{"e1"}, d.listedIDs("DEAD"))
 			})
 		})
 	}
-}
-
-func TestDropGuard_EveryReleaseKeepsTheCompanionsMarker(t *testing.T) {
-	tier.Full(t)
-	eachReleaseSince(t, "66410a9", func(t *testing.T, rel *release) {
-		d := newDropRig(newRig(t, onPostgres), false)
-		d.hold()
-		d.release = rel
-		d.ok("events", "retry", "e1")
-		d.drainLog()
-		d.release = nil
-		d.drainLog()
-		d.requirePublished("e1", "e2")
-	})
 }
 
 func TestDropGuard_OnlyWarnsWithoutTheControlTopicsACLs(t *testing.T) {

@@ -168,7 +168,7 @@ func TestRejectedMarks_FailUntilDrainedAndSurviveADowngrade(t *testing.T) {
 			require.Equal(t, 1, r.count("status <> 'SENT'"))
 		}
 		r.exec("DELETE FROM outbox_events WHERE id = 1")
-		require.Zero(t, r.startBinary(released, "run", "--until-drained").wait())
+		require.Zero(t, r.startBinary(lastRelease.binary, "run", "--until-drained").wait())
 		require.Zero(t, r.count("status <> 'SENT'"))
 		require.Equal(t, want, r.published())
 	})

@@ -137,7 +137,7 @@ func TestReplayAuditTableIsOptional(t *testing.T) {
 		require.Contains(t, r.ok("schema", "apply", "--only", "audit"), "outbox_audit")
 		r.ok("schema", "status", "--only", "audit")
 		for _, command := range []string{"schema apply", "schema status", "run --until-drained"} {
-			require.Zero(t, r.startBinary(released, strings.Fields(command)...).wait(), command)
+			require.Zero(t, r.startBinary(lastRelease.binary, strings.Fields(command)...).wait(), command)
 		}
 		require.Equal(t, want, r.published())
 	})

@@ -3,7 +3,6 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,8 +35,16 @@ var releases = func() (all []*release) {
 	return all
 }()
 
-// released is the binary of the oldest release.
+// released is the binary of the oldest release, for tests of what it has stored.
 var released binary = releases[0].binary
+
+// lastRelease is the only one whose behaviour the checkout must keep, and with which it must share a fleet.
+var lastRelease = releases[len(releases)-1]
+
+// releaseAt returns the release of a commit.
+func releaseAt(commit string) *release {
+	return releases[slices.IndexFunc(releases, func(rel *release) bool { return rel.commit == commit })]
+}
 
 func devReleased(args ...string) (string, error) {
 	var stderr strings.Builder
@@ -94,11 +101,6 @@ func (rel *release) has(t *testing.T, command string) bool {
 	return rel.commands(t)[command] != nil
 }
 
-// since reports whether this is the release of a commit or a later one. So is the checkout, for which rel is nil.
-func (rel *release) since(commit string) bool {
-	return rel == nil || slices.Index(releases, rel) >= slices.Index(releases, releaseAt(commit))
-}
-
 // offline returns a rig without servers for the release, or for the checkout if rel is nil.
 func (rel *release) offline(t *testing.T) *rig { return &rig{t: t, dir: t.TempDir(), release: rel} }
 
@@ -134,31 +136,47 @@ func (rel *release) commands(t *testing.T) map[string]map[string]flagHelp {
 	return tree.(func() map[string]map[string]flagHelp)()
 }
 
-// find returns the first group of each match in the release's Go files below a directory, without their tests.
-func (rel *release) find(t *testing.T, dir string, pattern *regexp.Regexp) (found []string) {
+// manual returns the release's README and every page of its manual, except the steps from earlier releases.
+func (rel *release) manual(t *testing.T) string {
 	t.Helper()
-	require.NoError(t, filepath.WalkDir(rel.path(t, dir), func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-			return err
+	pages, err := filepath.Glob(rel.path(t, "docs/*/*.md"))
+	require.NoError(t, err)
+	require.NotEmpty(t, pages)
+	top, _ := filepath.Glob(rel.path(t, "docs/*.md"))
+	var all strings.Builder
+	for _, page := range slices.Concat(pages, top, []string{rel.path(t, "README.md")}) {
+		if filepath.Base(page) != "upgrading.md" {
+			text, err := os.ReadFile(page)
+			require.NoError(t, err)
+			all.Write(text)
 		}
-		text, err := os.ReadFile(path)
-		for _, m := range pattern.FindAllSubmatch(text, -1) {
-			found = append(found, string(m[1]))
-		}
-		return err
-	}))
-	require.NotEmpty(t, found, "nothing in %s matches %s", dir, pattern)
+	}
+	return all.String()
+}
+
+// find returns the first group of each match in the release's manual, once.
+func (rel *release) find(t *testing.T, pattern string) (found []string) {
+	t.Helper()
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(rel.manual(t), -1) {
+		found = append(found, m[1])
+	}
+	require.NotEmpty(t, found, "nothing in the manual matches %s", pattern)
 	slices.Sort(found)
 	return slices.Compact(found)
 }
 
-// eachRelease runs f in parallel for the releases that have a command.
+// withLastRelease runs a test of behaviour, or of a shared fleet.
+func withLastRelease(t *testing.T, f func(t *testing.T, rel *release)) {
+	eachReleaseSince(t, lastRelease.commit, f)
+}
+
+// eachRelease runs a test of stored data in parallel for the releases that have a command.
 func eachRelease(t *testing.T, command string, f func(t *testing.T, rel *release)) {
 	eachReleaseSince(t, releases[0].commit, func(t *testing.T, rel *release) {
 		if rel.has(t, command) {
 			f(t, rel)
 		} else {
-			require.NotSame(t, releases[len(releases)-1], rel, "no release has the command %q", command)
+			require.NotSame(t, lastRelease, rel, "no release has the command %q", command)
 		}
 	})
 }
@@ -209,7 +227,7 @@ func (rel *release) on(t *testing.T, servers []string, always string, f func(t *
 	}
 }
 
-// upgrade switches to the checkout's binary, which must give the same answers as the release to the given commands.
+// upgrade switches to the checkout's binary, in which the given commands must show the same data as in the release.
 // It may add fields.
 func (r *rig) upgrade(commands ...string) {
 	r.t.Helper()

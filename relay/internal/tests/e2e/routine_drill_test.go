@@ -24,6 +24,9 @@ type drill struct {
 	want    []int     // the events that Kafka should have, by number
 }
 
+var drillVersions = map[string]*release{"checkout": nil, "release": lastRelease, "0.3.0": releaseAt("79f214bc"),
+	"0.4.0": releaseAt(formatVersion4), "0.5.0": releaseAt(formatVersion5), "0.6.0": releaseAt(formatVersion6)}
+
 // newDrill takes a set-up, which is a database and any of these words:
 //
 //	tail, log-only, delete      the mode, instead of polling and marking
@@ -32,7 +35,8 @@ type drill struct {
 //	row-ids                     event ids are row ids
 //	pruned                      sent rows are deleted before the operation
 //	list, proxy                 the URL names both servers of a pair, or an address that can move
-//	from-VERSION                that version runs the relays before the operation, as in an upgrade or a rollback
+//	from-release, from-checkout that one runs the relays before the operation, as in an upgrade or a rollback
+//	from-VERSION                an older release has stored what the checkout finds, and does not run beside it
 //
 // An operation may know further words. It begins by choosing its servers, with onShared, onPair or on.
 func newDrill(t *testing.T, setup string, subject *release) *drill {
@@ -59,12 +63,11 @@ func (d *drill) on(r *rig) {
 	d.db.SetMaxIdleConns(0) // Idle connections would not survive a restart.
 	d.set("relay.lanes", "2")
 	d.set("relay.session_timeout", "6s")
-	for _, version := range routineVersions {
-		if d.is("from-" + version.name) {
-			d.release = releaseAt(version.commit)
-		}
-	}
 	for _, word := range d.setup {
+		if version, ok := strings.CutPrefix(word, "from-"); ok {
+			require.Contains(d.t, drillVersions, version)
+			d.release = drillVersions[version]
+		}
 		switch word {
 		case "tail", "log-only":
 			d.useMode(word)

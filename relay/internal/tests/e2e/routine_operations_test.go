@@ -27,38 +27,29 @@ func newPort(d *drill) string     { return d.proxyDatabase().Addr }
 
 // listedPort uses the setting as a refused relay prints it.
 func listedPort(d *drill) string {
-	if d.pointAt(newPort(d)); d.subject.since(formatVersion5) {
-		_, refusal := d.attempt()
-		printed := regexp.MustCompile(`database\.known_addresses: (.*)`).FindStringSubmatch(refusal)
-		require.NotNil(d.t, printed, refusal)
-		require.NoError(d.t, os.WriteFile(filepath.Join(d.dir, "c.yaml"), []byte("database:\n  known_addresses: "+printed[1]), 0o600))
-		d.set("config", "c.yaml")
-	}
+	d.pointAt(newPort(d))
+	_, refusal := d.attempt()
+	printed := regexp.MustCompile(`database\.known_addresses: (.*)`).FindStringSubmatch(refusal)
+	require.NotNil(d.t, printed, refusal)
+	require.NoError(d.t, os.WriteFile(filepath.Join(d.dir, "c.yaml"), []byte("database:\n  known_addresses: "+printed[1]), 0o600))
+	d.set("config", "c.yaml")
 	return d.hosts
 }
 
 func listedStandby(d *drill) string {
-	d.declareKnown("127.0.0.*")
+	d.set("database.known_addresses", "127.0.0.*")
 	return standbyHost(d)
 }
 
 func transactionPooler(d *drill) string { return d.pooler("transaction") }
 
 func declaredPooler(d *drill) string {
-	if d.subject != releaseAt(routineVersions[0].commit) { // 0.3.0 does not know the parameter.
-		d.url += "&pool_mode=session"
-	}
+	d.url += "&pool_mode=session"
 	return d.hosts
 }
 
 func (d *drill) pooler(mode string) string {
 	return d.at(d.relayURL(d.hosts)).startPgBouncer("pool_mode = " + mode).Host
-}
-
-func (d *drill) declareKnown(pattern string) {
-	if d.subject.since(formatVersion5) { // Earlier releases do not know the key.
-		d.set("database.known_addresses", pattern)
-	}
 }
 
 func restartStopped(d *drill) outcome { return restartAt(sameHosts)(d) }
@@ -248,7 +239,7 @@ func moveToDump(d *drill) outcome {
 func startCopy(d *drill) outcome {
 	d.onPair()
 	require.Zero(d.t, d.relay().stop())
-	d.declareKnown(d.hosts) // Staging inherits production's list.
+	d.set("database.known_addresses", d.hosts) // Staging inherits production's list.
 	staging := d.splitOffCopy()
 	result := staging.tryCopy()
 	if result == stops && d.subject == nil {
@@ -361,7 +352,6 @@ func recreateDatabase(d *drill) outcome {
 	if !d.is("new-events") {
 		d.written = 0
 	}
-	time.Sleep(200 * time.Millisecond) // 0.4.0 allows 100 ms for clock skew when it matches rows with records.
 	d.write(2)
 	if d.is("at-once") {
 		d.exec("UPDATE outbox_events SET created_at = $1", d.records()[1].Timestamp.Add(20*time.Millisecond))

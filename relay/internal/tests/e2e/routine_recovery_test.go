@@ -121,10 +121,9 @@ func TestLanesReset_KeepsAReplayQueuedAfterAKill(t *testing.T) {
 	})
 }
 
-// This is not among the routine operations because 0.3.0's outcome depends on which lanes the copy gets.
 func TestCopy_IsRefusedWhileProductionsRelayWaitsForItsDatabase(t *testing.T) {
 	tier.Full(t)
-	eachDrill(t, []string{"postgres", "mariadb log-only", "postgres from-0.4.0", "postgres from-0.5.0"}, func(t *testing.T, d *drill) {
+	eachDrill(t, []string{"postgres", "mariadb log-only", "postgres from-release"}, func(t *testing.T, d *drill) {
 		require.Equal(t, stops, startCopyDuringOutage(d))
 	})
 }
@@ -139,7 +138,7 @@ func TestMove_RunningRelayFollowsANewServerOrPrintsTheCommand(t *testing.T) {
 }
 
 func TestStandby_IsKnownAtItsAddressWithoutTakingLanes(t *testing.T) {
-	eachDrill(t, []string{"postgres", "postgres log-only", "mariadb", "postgres from-0.4.0", "postgres from-0.5.0"}, func(t *testing.T, d *drill) {
+	eachDrill(t, []string{"postgres", "postgres log-only", "mariadb", "postgres from-release"}, func(t *testing.T, d *drill) {
 		d.onPair()
 		active := d.relay()
 		d.pointAt(newPort(d))

@@ -37,7 +37,7 @@ func TestTwoServers_DifferentEventsAreRefusedUntilReset(t *testing.T) {
 func TestTwoServers_ACopyIsRefusedWhileTheOriginalRuns(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	for name, b := range map[string]binary{"current": current, "released": released} {
+	for name, b := range map[string]binary{"current": current, "released": lastRelease.binary} {
 		t.Run(name, func(t *testing.T) {
 			first, second := twoServers(t)
 			want := first.insert(20, 7)
@@ -46,12 +46,7 @@ func TestTwoServers_ACopyIsRefusedWhileTheOriginalRuns(t *testing.T) {
 			first.awaitCount("status = 'SENT'", 20)
 			reset := second.start("lanes", "reset", "--yes")
 			require.Equal(t, 5, reset.wait())
-			if staging := second.start("run"); name == "current" {
-				require.Equal(t, 5, staging.wait())
-			} else { // The first release records no server.
-				staging.awaitLog("standing by until it stops")
-				require.Zero(t, staging.stop())
-			}
+			require.Equal(t, 5, second.start("run").wait())
 			peer := first.start("run", "--set", "relay.min_active=2")
 			peer.awaitMetric("outbox_lanes_owned 2")
 			require.Zero(t, peer.stop())

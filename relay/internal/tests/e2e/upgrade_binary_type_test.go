@@ -36,7 +36,7 @@ func TestSetup_UUIDNamesABinaryType(t *testing.T) {
 		require.NotContains(t, r.ok("events", "show", "e1", "--payload"), "hunter2")
 		require.Equal(t, []string{"e2"}, r.listedIDs("DEAD"))
 	}
-	asInRelease(t, releases[1], []string{onMySQL, onMariaDB}, onMySQL, check)
+	asInLastRelease(t, []string{onMySQL, onMariaDB}, onMySQL, check)
 
 	var current *release
 	current.on(t, []string{onPostgres, onSQLite}, "", check)

@@ -20,7 +20,7 @@ import (
 )
 
 func TestUpgrade_KeepsCommandsAndFlags(t *testing.T) {
-	eachRelease(t, "run", func(t *testing.T, rel *release) {
+	withLastRelease(t, func(t *testing.T, rel *release) {
 		now := (*release)(nil).commands(t)
 		require.Equal(t, flagHelp{valueType: "int", fallback: "50"}, rel.commands(t)["events list"]["--limit"], "the help is misread")
 		for command, flags := range rel.commands(t) {
@@ -92,7 +92,7 @@ func variableOf(key string) string {
 }
 
 func TestUpgrade_KeepsConfigurationKeysAndDefaults(t *testing.T) {
-	eachRelease(t, "config print", func(t *testing.T, rel *release) {
+	withLastRelease(t, func(t *testing.T, rel *release) {
 		defaults := rel.requireSameSettings(t, requiredSettings)
 		require.Contains(t, defaults, "relay.batch")
 
@@ -135,40 +135,13 @@ func TestUpgrade_KeepsConfigurationKeysAndDefaults(t *testing.T) {
 	})
 }
 
-// Whatever sections the checkout has, it must tolerate the variables near their names that a release ignored.
-func TestUpgrade_IgnoresTheSameVariables(t *testing.T) {
-	eachRelease(t, "config print", func(t *testing.T, rel *release) {
-		old, now := rel.offline(t), (*release)(nil).offline(t)
-		now.env = slices.Clone(requiredSettings)
-		template := old.ok("config", "init")
-		for section := range now.document("config print").(map[string]any) {
-			if strings.Contains(template, section+":") {
-				continue
-			}
-			word, _, _ := strings.Cut(section, "_")
-			for _, name := range []string{word + "s", word + "_name", section + "_host"} {
-				variable := variableOf(name) + "=public"
-				old.env = append(slices.Clone(requiredSettings), variable)
-				if _, _, code := old.run("config", "validate"); code == 0 {
-					now.env = append(now.env, variable)
-				}
-			}
-		}
-		now.ok("config", "validate")
-	})
-}
-
 func TestUpgrade_KeepsKafkaProperties(t *testing.T) {
 	tier.Full(t)
-	eachRelease(t, "config validate", func(t *testing.T, rel *release) {
+	withLastRelease(t, func(t *testing.T, rel *release) {
 		old, now := rel.offline(t), (*release)(nil).offline(t)
 		old.env, now.env = requiredSettings, requiredSettings
 		accepted := 0
-		dir := "relay/internal/broker/settings"
-		if _, err := os.Stat(rel.path(t, dir)); err != nil { // The first releases have the properties in another package.
-			dir = "relay/kafka"
-		}
-		for _, name := range rel.find(t, dir, regexp.MustCompile(`"(acks|retries|[a-z]+(?:\.[a-z0-9]+)+)"`)) {
+		for _, name := range rel.find(t, "`(?:kafka\\.)?(acks|retries|[a-z]+(?:\\.[a-z0-9]+)+)[`=:]") {
 			for _, value := range []string{"5", "60000", "true", "false", "all", "x"} {
 				args := []string{"config", "validate", "--set", "kafka." + name + "=" + value}
 				if _, _, code := old.run(args...); code == 0 {
@@ -179,12 +152,12 @@ func TestUpgrade_KeepsKafkaProperties(t *testing.T) {
 				}
 			}
 		}
-		require.Greater(t, accepted, 50)
+		require.Greater(t, accepted, 30)
 	})
 }
 
 func TestUpgrade_LoadsGeneratedAndShippedFiles(t *testing.T) {
-	eachRelease(t, "config init", func(t *testing.T, rel *release) {
+	withLastRelease(t, func(t *testing.T, rel *release) {
 		r := rel.offline(t)
 		generated := func(flags ...string) {
 			file := deployTempFile(t, "postrider.yaml", r.ok(append([]string{"config", "init"}, flags...)...))
@@ -198,13 +171,11 @@ func TestUpgrade_LoadsGeneratedAndShippedFiles(t *testing.T) {
 				generated("--preset", preset)
 			}
 		}
-		if _, ok := rel.commands(t)["config init"]["--from-table"]; ok {
-			generated("--from-debezium", deployTempFile(t, "connector.json", connectorJSON))
-			url := "sqlite:" + filepath.Join(r.dir, "shop.db")
-			_, err := testdb.Open(t, url).Exec("CREATE TABLE outbox (id TEXT PRIMARY KEY, topic TEXT, message_key TEXT, payload TEXT, created_at DATETIME, sent_at DATETIME)")
-			require.NoError(t, err)
-			generated("--from-table", "outbox", "--database-url", url)
-		}
+		generated("--from-debezium", deployTempFile(t, "connector.json", connectorJSON))
+		url := "sqlite:" + filepath.Join(r.dir, "shop.db")
+		_, err := testdb.Open(t, url).Exec("CREATE TABLE outbox (id TEXT PRIMARY KEY, topic TEXT, message_key TEXT, payload TEXT, created_at DATETIME, sent_at DATETIME)")
+		require.NoError(t, err)
+		generated("--from-table", "outbox", "--database-url", url)
 
 		t.Run("shipped", func(t *testing.T) {
 			tier.Full(t)

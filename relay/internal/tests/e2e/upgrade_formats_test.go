@@ -135,15 +135,20 @@ func TestUpgrade_ReadsTheConsolesTopic(t *testing.T) {
 			old.call("POST", "jobs", `{"plan": "`+finished+`", "reason": "lost"}`)
 			old.awaitJob(finished, "completed")
 			previewed := old.sharedPreview("replay?id=e2")
+			var was, is any
+			old.read("jobs/"+finished, &was)
+			if rel != lastRelease { // Only that one shares a fleet with the checkout.
+				require.Zero(t, old.stop())
+			}
 
 			r.upgrade()
 			now := r.startActionsAPI("--set=relay.name=new")
 			now.confirm(previewed)
 			now.awaitJob(previewed, "completed")
-			require.Equal(t, 1, old.awaitJob(previewed, "completed").Done)
+			if rel == lastRelease {
+				require.Equal(t, 1, old.awaitJob(previewed, "completed").Done)
+			}
 			now.awaitJob(finished, "completed")
-			var was, is any
-			old.read("jobs/"+finished, &was)
 			now.read("jobs/"+finished, &is)
 			require.Empty(t, missingFrom(jsonValues(is), jsonValues(was)))
 			r.awaitCount("status = 'SENT'", 2)

@@ -18,16 +18,16 @@ import (
 )
 
 // Each tour is taken with a release and then with the checkout, whose exit codes, HTTP statuses, JSON fields and
-// metrics must include the release's.
+// metrics must include those of the release that its manual shows.
 func TestUpgrade_KeepsOutput(t *testing.T) {
 	t.Parallel()
 	for name, tour := range tours {
 		t.Run(name, func(t *testing.T) {
-			eachRelease(t, tour.since, func(t *testing.T, rel *release) {
+			withLastRelease(t, func(t *testing.T, rel *release) {
 				rel.on(t, tour.servers, tour.always, func(t *testing.T, r *rig) {
-					before := &visit{rig: r, from: rel}
+					before := &visit{rig: r, words: rel.find(t, `(\w+)`)}
 					before.take(tour)
-					now := &visit{rig: newRig(t, r.server), from: rel, shapes: before.shapes}
+					now := &visit{rig: newRig(t, r.server), shapes: before.shapes}
 					now.set("relay.lanes", "2")
 					now.take(tour)
 				})
@@ -37,7 +37,7 @@ func TestUpgrade_KeepsOutput(t *testing.T) {
 }
 
 func TestUpgrade_ToursCoverEveryCommandAndRoute(t *testing.T) {
-	eachRelease(t, "run", func(t *testing.T, rel *release) {
+	withLastRelease(t, func(t *testing.T, rel *release) {
 		var steps string
 		for _, tour := range tours {
 			for _, step := range tour.steps {
@@ -55,9 +55,9 @@ func TestUpgrade_ToursCoverEveryCommandAndRoute(t *testing.T) {
 	})
 }
 
-// routes returns patterns for the paths that programs call.
+// routes returns patterns for the paths that the manual gives programs to call.
 func (rel *release) routes(t *testing.T) (patterns []string) {
-	for _, path := range rel.find(t, "relay", regexp.MustCompile(`"(?:GET )?(/(?:api/v1(?:/[\w{}]+)+|livez|healthz|readyz|metrics))"`)) {
+	for _, path := range rel.find(t, `(?:GET|POST) (/(?:api/v1(?:/[\w{}]+)+|livez|healthz|readyz|metrics))`) {
 		patterns = append(patterns, regexp.MustCompile(`\{\w+\}`).ReplaceAllString(path, `[^/?]+`))
 	}
 	return patterns
@@ -66,7 +66,7 @@ func (rel *release) routes(t *testing.T) (patterns []string) {
 // visit takes a tour. With the release's binary it records the shapes, and with the checkout's it compares them.
 type visit struct {
 	*rig
-	from           *release
+	words          []string // those of the release's manual
 	shapes         [][]string
 	relay, service *process
 	variables      map[string]string
@@ -87,7 +87,7 @@ func (v *visit) take(tour tour) {
 			step.(func(*visit))(v)
 		case words[0] == "GET" || words[0] == "POST":
 			v.request(line, words)
-		case v.from.accepts(v.t, words):
+		default:
 			v.compare(line, func() []string {
 				stdout, _, code := v.run(append(words, "-o", "json")...)
 				return append(v.jsonShapes(stdout), fmt.Sprint("exit code ", code))
@@ -99,23 +99,10 @@ func (v *visit) take(tour tour) {
 	}
 }
 
-// accepts reports whether the release has the command of a line, and the flags that the checkout knows.
-func (rel *release) accepts(t *testing.T, words []string) bool {
-	now, command := (*release)(nil).commands(t), words[0]
-	if len(words) > 1 && (now[command+" "+words[1]] != nil || rel.has(t, command+" "+words[1])) {
-		command += " " + words[1]
-	}
-	return rel.has(t, command) && !slices.ContainsFunc(words, func(word string) bool {
-		_, is := now[command][word]
-		_, was := rel.commands(t)[command][word]
-		return is && !was
-	})
-}
-
 func (v *visit) compare(step string, observe func() []string) {
 	v.t.Helper()
 	if v.release != nil {
-		v.shapes = append(v.shapes, observe())
+		v.shapes = append(v.shapes, v.documented(observe()))
 		return
 	}
 	got := observe()
@@ -123,24 +110,29 @@ func (v *visit) compare(step string, observe func() []string) {
 	v.shapes = v.shapes[1:]
 }
 
+// shapeName matches the name of a metric, or the last field in a JSON path.
+var shapeName = regexp.MustCompile(`^(?:# TYPE )?(\w+_\w+?)(?:_bucket|_sum|_count)?(?:[{ ]|$)|^\$\S*\.(\w+)(?:\[\])*(?: |$)`)
+
+// documented leaves out the metrics and fields that the release's manual does not name.
+func (v *visit) documented(shapes []string) []string {
+	return slices.DeleteFunc(shapes, func(shape string) bool {
+		m := shapeName.FindStringSubmatch(shape)
+		return m != nil && !slices.Contains(v.words, m[1]+m[2]) && !slices.Contains(v.words, m[1]+"_count")
+	})
+}
+
 // unsettled matches the API's answers while it is connecting or has old samples, or a job is in progress.
 var unsettled = regexp.MustCompile(`"(loading|checking|running)"|"stale":true|_unavailable"`)
 
 func (v *visit) request(step string, words []string) {
 	v.t.Helper()
-	if v.release == nil && slices.Contains(v.shapes[0], "no such route") {
-		v.shapes = v.shapes[1:]
-		return
-	}
 	// Some gauges and samples appear a little later, so the checkout gets time to show what the release did.
 	deadline := time.Now().Add(20 * time.Second)
 	v.compare(step, func() (shapes []string) {
 		v.await(step, func() bool {
 			status, contentType, body := v.send(words)
-			switch shapes = append(v.jsonShapes(body), fmt.Sprint("status ", status), contentType); {
-			case status == http.StatusNotFound && contentType == "text/plain":
-				shapes = []string{"no such route"}
-			case words[1] == "/metrics":
+			shapes = append(v.jsonShapes(body), fmt.Sprint("status ", status), contentType)
+			if words[1] == "/metrics" {
 				shapes = append(shapes, metricShapes(body)...)
 			}
 			if words[0] == "POST" {

@@ -32,7 +32,7 @@ func (r *rig) grantAsDocumented(account string, files ...string) {
 	r.t.Helper()
 	names := strings.NewReplacer("postrider_relay", account, "'relay'@'%'", account, " relay", " "+account, "shop", r.name)
 	for _, file := range files {
-		statements := regexp.MustCompile(`(?m)^(GRANT|ALTER ROLE) [^;]+;`).FindAllString(r.documentation(file), -1)
+		statements := regexp.MustCompile(`(?m)^(GRANT|ALTER ROLE) [^;]+;`).FindAllString(r.documentedFor(file), -1)
 		require.NotEmpty(r.t, statements, file)
 		for _, statement := range statements {
 			r.exec(names.Replace(statement))
@@ -40,17 +40,13 @@ func (r *rig) grantAsDocumented(account string, files ...string) {
 	}
 }
 
-// documentation returns a file of the rig's release, or the text that took its place when the manual was reorganised.
-func (r *rig) documentation(file string) string {
-	if text := r.release.file(r.t, file); text != "" {
-		return text
+// documentedFor returns a file of the rig's release, or its part for the rig's database.
+func (r *rig) documentedFor(file string) string {
+	postgres, mysql, divided := strings.Cut(r.release.file(r.t, file), "## MySQL")
+	if divided && !r.isPostgres() {
+		return mysql
 	}
-	postgres, mysql, _ := strings.Cut(r.release.file(r.t, "docs/relay/tailing.md"), "## MySQL")
-	return map[string]string{
-		"docs/log-only.md":         r.release.file(r.t, "docs/relay/log-only.md"),
-		"docs/tailing-postgres.md": postgres,
-		"docs/tailing-mysql.md":    mysql,
-	}[file]
+	return postgres
 }
 
 // forDatabase fills in the name that a release's files use for the rig's database.
@@ -76,38 +72,38 @@ func TestUpgrade_NeedsNoFurtherPrivileges(t *testing.T) {
 		return eventTable{rig: r, repair: "outbox_events_parked"}
 	}
 	for name, c := range map[string]struct {
-		since, always string // a command of the first release that has this set-up
-		create        func(*rig) eventTable
-		grant         func(r *rig, account string) // before what the release's errors ask for
+		always string
+		create func(*rig) eventTable
+		grant  func(r *rig, account string) // before what the release's errors ask for
 	}{
-		"own table": {"run", "", own, nil},
-		"renamed column": {"run", "", func(r *rig) eventTable {
+		"own table": {"", own, nil},
+		"renamed column": {"", func(r *rig) eventTable {
 			r.legacyTable("id SERIAL, aggregate_type TEXT, event_type TEXT, topic TEXT, last_error TEXT, sent_at DATETIME, tries INT DEFAULT 0, " + legacyEvent + ", " + legacyState)
 			r.set("outbox.columns.retry_count", "tries")
 			return eventTable{rig: r}
 		}, nil},
-		"shipped grants": {"doctor", onPostgres, own, func(r *rig, account string) { r.grantAsDocumented(account, r.forDatabase("deploy/grants/*.sql")) }},
-		"mapped table":   {"connect-config", "", mapped, nil},
-		"mapped columns": {"connect-config", "", mapped, func(r *rig, account string) {
+		"shipped grants": {onPostgres, own, func(r *rig, account string) { r.grantAsDocumented(account, r.forDatabase("deploy/grants/*.sql")) }},
+		"mapped table":   {"", mapped, nil},
+		"mapped columns": {"", mapped, func(r *rig, account string) {
 			r.exec("ALTER TABLE outbox_events ADD secret TEXT")
 			r.grant("SELECT (n, k, event_id, aggregate_type, aggregate_id, event_type, topic, payload, sent_at), UPDATE (sent_at)", r.table, account)
 			r.grant("SELECT, INSERT, UPDATE, DELETE", "outbox_events_postrider", account)
 		}},
-		"tailing": {"source show", "", func(r *rig) eventTable {
+		"tailing": {"", func(r *rig) eventTable {
 			r.set("relay.source", "tail")
 			r.ownTable()
 			r.drainLog()
 			return eventTable{rig: r}
 		}, func(r *rig, account string) {
-			r.grantAsDocumented(account, r.forDatabase("deploy/grants/*.sql"), r.forDatabase("docs/tailing-*.md"))
+			r.grantAsDocumented(account, r.forDatabase("deploy/grants/*.sql"), "docs/relay/tailing.md")
 		}},
-		"log-only": {"source show", onMariaDB, logOnly, func(r *rig, account string) {
+		"log-only": {onMariaDB, logOnly, func(r *rig, account string) {
 			r.grant("SELECT", r.table, account)
-			r.grantAsDocumented(account, "docs/log-only.md", r.forDatabase("docs/tailing-*.md"))
+			r.grantAsDocumented(account, "docs/relay/log-only.md", "docs/relay/tailing.md")
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			eachRelease(t, c.since, func(t *testing.T, rel *release) {
+			withLastRelease(t, func(t *testing.T, rel *release) {
 				rel.on(t, everyServer, c.always, func(t *testing.T, r *rig) {
 					table := c.create(r)
 					if r.isPostgres() {
@@ -122,17 +118,12 @@ func TestUpgrade_NeedsNoFurtherPrivileges(t *testing.T) {
 						r.requireReadable()
 					}
 					r.grantUntilAccepted("run", "--until-drained")
-					if name == "own table" && !r.isPostgres() && rel.commit == "88c3a8a2" { // It needs this, but does not ask for it.
-						r.grant("UPDATE (padding)", r.table, account)
-					}
 					table.leaveFailures()
 					r.upgrade(unsentEvents)
 					r.ok("status")
 					table.requireResumed()
 					require.NotRegexp(t, "GRANT|denied", r.drainLog())
-					if rel.has(t, "prune") {
-						r.requirePrunable(account, table.repair == "")
-					}
+					r.requirePrunable(account, table.repair == "")
 				})
 			})
 		})

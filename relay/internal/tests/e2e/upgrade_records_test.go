@@ -11,20 +11,20 @@ import (
 
 func TestUpgrade_PublishesTheSameRecords(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ format, since, always string }{
-		{"{profile: postrider}", "run", onSQLite},
-		{"{envelope: json}", "run", ""},
-		{"{envelope: eventuate}", "connect-config", ""},
-		{"{profile: debezium}", "connect-config", ""},
-		{"{profile: cloudevents-binary}", "catalog list", ""},
-		{"{profile: cloudevents-structured}", "catalog list", ""},
-		{"{key.format: string, value.format: string, headers.format: string}", "compare", ""},
-		{"{key.format: json, value: {format: json, payload: expand}, headers.format: json}", "compare", ""},
-		{"{key.format: json-with-schema, value: {format: json-with-schema, fields: [{name: t, column: event_type}]}}", "compare", ""},
-		{"{headers: {add: [{name: at, column: created_at}], omit: [aggregate_type]}}", "compare", ""},
+	for _, c := range []struct{ format, always string }{
+		{"{profile: postrider}", onSQLite},
+		{"{envelope: json}", ""},
+		{"{envelope: eventuate}", ""},
+		{"{profile: debezium}", ""},
+		{"{profile: cloudevents-binary}", ""},
+		{"{profile: cloudevents-structured}", ""},
+		{"{key.format: string, value.format: string, headers.format: string}", ""},
+		{"{key.format: json, value: {format: json, payload: expand}, headers.format: json}", ""},
+		{"{key.format: json-with-schema, value: {format: json-with-schema, fields: [{name: t, column: event_type}]}}", ""},
+		{"{headers: {add: [{name: at, column: created_at}], omit: [aggregate_type]}}", ""},
 	} {
 		t.Run(c.format, func(t *testing.T) {
-			eachRelease(t, c.since, func(t *testing.T, rel *release) {
+			withLastRelease(t, func(t *testing.T, rel *release) {
 				rel.on(t, everyDatabase, c.always, func(t *testing.T, r *rig) {
 					r.ownTable()
 					r.set("record", c.format)
@@ -48,7 +48,6 @@ func TestUpgrade_PublishesTheSameRecords(t *testing.T) {
 	}
 }
 
-// The headers are left out, because 79f214bc gave Avro values the content type of their JSON payloads.
 func TestUpgrade_PublishesTheSameValuesWithARegistry(t *testing.T) {
 	t.Parallel()
 	for format, schema := range map[string]sr.Schema{
@@ -58,7 +57,7 @@ func TestUpgrade_PublishesTheSameValuesWithARegistry(t *testing.T) {
 		"connect-avro": {},
 	} {
 		t.Run(format, func(t *testing.T) {
-			eachRelease(t, "compare", func(t *testing.T, rel *release) {
+			withLastRelease(t, func(t *testing.T, rel *release) {
 				rel.on(t, []string{onPostgres}, "", func(t *testing.T, r *rig) {
 					registry := r.useRegistry()
 					registry.up.Store(true)
@@ -67,9 +66,6 @@ func TestUpgrade_PublishesTheSameValuesWithARegistry(t *testing.T) {
 						require.NoError(t, err)
 					}
 					r.set("record.value.format", format)
-					if format == "connect-avro" && !rel.since(formatVersion5) { // A value of type bytes has lost its length since 0.4.0, which has its own test.
-						r.set("record.types.binary", "base64")
-					}
 					r.ownTable()
 					payload := []byte(`{"n": 9007199254740993, "note": "订单"}`)
 					r.insertPayload("e1", payload)

@@ -7,10 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These set-ups worked with the second release, and the third broke them.
-
 func TestSetup_TriggerThatOnlyMentionsADelete(t *testing.T) {
-	asInRelease(t, releases[1], everyDatabase, onSQLite, func(t *testing.T, r *rig) {
+	asInLastRelease(t, everyDatabase, onSQLite, func(t *testing.T, r *rig) {
 		r.ownTable()
 		r.exec("CREATE TABLE copies (id BIGINT, note TEXT)")
 		r.onDelete(`-- keep a copy on every delete from the outbox
@@ -45,7 +43,7 @@ func (r *rig) onDelete(statements string) {
 }
 
 func TestSetup_ConsentToCascadeSurvivesARollback(t *testing.T) {
-	asInRelease(t, releases[1], everyServer, onPostgres, func(t *testing.T, r *rig) {
+	asInLastRelease(t, everyServer, onPostgres, func(t *testing.T, r *rig) {
 		r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox")
 		r.ownTable()
 		r.insert(2, 1)
@@ -59,7 +57,7 @@ func TestSetup_ConsentToCascadeSurvivesARollback(t *testing.T) {
 }
 
 func TestSetup_ConsentToCascadeFromTheInboxSurvivesARollback(t *testing.T) {
-	asInRelease(t, releases[1], []string{onPostgres}, onPostgres, func(t *testing.T, r *rig) {
+	asInLastRelease(t, []string{onPostgres}, onPostgres, func(t *testing.T, r *rig) {
 		r.ownTable()
 		r.table = "payments"
 		r.exec("INSERT INTO inbox_events (consumer_group, event_id, processed_at) VALUES ('g', 'e1', " + yearsAgo + ")")
@@ -67,10 +65,8 @@ func TestSetup_ConsentToCascadeFromTheInboxSurvivesARollback(t *testing.T) {
 		r.exec("ALTER TABLE payments ADD FOREIGN KEY (consumer_group, event_id) " +
 			"REFERENCES inbox_events (consumer_group, event_id) ON DELETE CASCADE")
 		prune := []string{"inbox", "prune", "--group=g", "--older-than=30d"}
-		if r.release == nil {
-			r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox")
-			r.refusal(5, prune...)
-		}
+		r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox")
+		r.refusal(5, prune...)
 		r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox,inbox")
 		r.ok(prune...)
 		require.Zero(t, r.count("TRUE"))
@@ -78,7 +74,7 @@ func TestSetup_ConsentToCascadeFromTheInboxSurvivesARollback(t *testing.T) {
 }
 
 func TestSetup_ResetOfALostPositionTakesTheConfiguredSnapshot(t *testing.T) {
-	asInRelease(t, releases[1], everyServer, onPostgres, func(t *testing.T, r *rig) {
+	asInLastRelease(t, everyServer, onPostgres, func(t *testing.T, r *rig) {
 		r.useLogOnly()
 		r.ownTable()
 		r.drainLog()
@@ -89,9 +85,7 @@ func TestSetup_ResetOfALostPositionTakesTheConfiguredSnapshot(t *testing.T) {
 		} else { // Purging the binlog would affect other tests.
 			r.exec("UPDATE outbox_events_parked_state SET seq = seq + 10")
 		}
-		if r.release == nil {
-			require.Contains(t, r.refusal(2, "source", "reset", "--yes", "--set=relay.snapshot=never"), "--no-snapshot")
-		}
+		require.Contains(t, r.refusal(2, "source", "reset", "--yes", "--set=relay.snapshot=never"), "--no-snapshot")
 		r.ok("source", "reset", "--yes")
 		r.drainLog()
 		require.Equal(t, want, r.published())

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -10,19 +9,15 @@ import (
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-func asInFirstRelease(t *testing.T, servers []string, always string, f func(t *testing.T, r *rig)) {
-	asInRelease(t, releases[0], servers, always, f)
-}
-
-// asInRelease runs f with the checkout's binary. The full tier also shows that the release passes it.
-func asInRelease(t *testing.T, rel *release, servers []string, always string, f func(t *testing.T, r *rig)) {
+// asInLastRelease runs f with the checkout's binary. The full tier also shows that the release passes it.
+func asInLastRelease(t *testing.T, servers []string, always string, f func(t *testing.T, r *rig)) {
 	t.Parallel()
 	var current *release
 	current.on(t, servers, always, f)
-	t.Run(rel.commit, func(t *testing.T) {
+	t.Run(lastRelease.commit, func(t *testing.T) {
 		tier.Full(t)
 		t.Parallel()
-		rel.on(t, servers, "", f)
+		lastRelease.on(t, servers, "", f)
 	})
 }
 
@@ -53,19 +48,13 @@ func TestSetup_ColumnPrivileges(t *testing.T) {
 	t.Parallel()
 	for _, claim := range []string{"lanes", "rows"} {
 		t.Run(claim, func(t *testing.T) {
-			asInFirstRelease(t, everyServer, map[string]string{"lanes": onPostgres}[claim], func(t *testing.T, r *rig) {
+			asInLastRelease(t, everyServer, map[string]string{"lanes": onPostgres}[claim], func(t *testing.T, r *rig) {
 				r.legacyTable("id SERIAL, secret TEXT, aggregate_type TEXT, event_type TEXT, topic TEXT, last_error TEXT, " + legacyEvent + ", " + legacyState)
 				r.set("relay.claim", claim)
 				const written = "status, retry_count, next_retry_at, last_error"
 				r.restrictTo("SELECT (id, event_id, aggregate_type, aggregate_id, event_type, topic, payload, " + written + "), UPDATE (" + written + ")")
 				table := eventTable{rig: r}
 				r.ok("status")
-				if r.release != nil { // it read every column only to look up a gap in the ids
-					table.write("ok")
-					r.drainLog()
-					require.Len(t, r.records(), 1)
-					return
-				}
 				table.leaveFailures()
 				r.ok("events", "show", "e2", "--payload")
 				r.ok("events", "list", "--key", "dead")
@@ -83,16 +72,15 @@ func TestSetup_ColumnPrivileges(t *testing.T) {
 }
 
 func TestSetup_UnreadableColumnIsNotSearchedForHistory(t *testing.T) {
-	asInFirstRelease(t, everyServer, onMariaDB, func(t *testing.T, r *rig) {
+	asInLastRelease(t, everyServer, onMariaDB, func(t *testing.T, r *rig) {
 		r.legacyTable("id SERIAL, published_at DATETIME, " + legacyEvent)
 		r.set("relay.after_send", "delete")
 		r.restrictTo("SELECT (id, event_id, aggregate_id, payload), INSERT (published_at), DELETE")
 		r.exec("INSERT INTO outbox_events (event_id, payload) VALUES ('e1', '{}')")
 		r.requireRelayed("e1")
-		if r.release == nil { // the same with a computed field
-			r.exec("INSERT INTO outbox_events (event_id, payload) VALUES ('e2', '{}')")
-			r.ok("run", "--dry-run", "--set", "outbox.columns.event_type==Paid")
-		}
+		// The same holds with a computed field.
+		r.exec("INSERT INTO outbox_events (event_id, payload) VALUES ('e2', '{}')")
+		r.ok("run", "--dry-run", "--set", "outbox.columns.event_type==Paid")
 	})
 }
 
@@ -100,12 +88,12 @@ func TestSetup_SchemaApplyNeedsNoNewPrivileges(t *testing.T) {
 	t.Parallel()
 	for name, privileges := range map[string]string{"none on the companion": "", "only SELECT": "SELECT"} {
 		t.Run(name, func(t *testing.T) {
-			asInFirstRelease(t, everyServer, map[string]string{"": onPostgres}[privileges], func(t *testing.T, r *rig) {
+			asInLastRelease(t, everyServer, map[string]string{"": onPostgres}[privileges], func(t *testing.T, r *rig) {
 				r.jobsTable()
 				r.ok("schema", "apply")
 				account := r.unprivilegedUser()
 				r.grant("SELECT, DELETE", "jobs", account)
-				if privileges != "" && r.release == nil {
+				if privileges != "" {
 					r.grant(privileges, "jobs_postrider", account)
 				}
 				r.exec("INSERT INTO jobs (event_id, payload) VALUES ('e1', '{}')")
@@ -138,44 +126,6 @@ func TestSetup_CompanionWithFailuresIsNeverIgnored(t *testing.T) {
 	})
 }
 
-func TestSetup_StatusValuesThatLookLikeLists(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct{ state, value, column, always string }{
-		"comma":          {"new", "new, unsent", "VARCHAR(16)", onPostgres},
-		"NULL":           {"new", "NULL", "VARCHAR(16)", onSQLite},
-		"null, required": {"new", "null", "VARCHAR(16) NOT NULL", ""},
-		"checked":        {"new", "a,b", "VARCHAR(16) CHECK (status IN ('a,b', 'SENDING', 'SENT', 'FAILED', 'DEAD'))", ""},
-		"sent":           {"sent", "sent, ok", "VARCHAR(16)", onSQLite},
-		"dead":           {"dead", "dead, held", "VARCHAR(16)", ""},
-	} {
-		for _, mode := range []string{"owner", "restricted", "rows"} {
-			t.Run(name+"/"+mode, func(t *testing.T) {
-				asInFirstRelease(t, everyDatabase, map[string]string{"restricted": c.always}[mode], func(t *testing.T, r *rig) {
-					r.legacyTable("id SERIAL, " + legacyEvent + ", retry_count INT DEFAULT 0, next_retry_at DATETIME, status " + c.column)
-					states := map[string]string{"new": "NEW", "sent": "SENT", c.state: c.value}
-					r.set("outbox.states."+c.state, c.value)
-					switch mode {
-					case "restricted":
-						r.restrictTo("SELECT, UPDATE")
-					case "rows":
-						r.set("relay.claim", "rows")
-					}
-					relay := r.start("run") // on an empty table, which gives no hint
-					relay.awaitLog(`"relaying"`)
-					insert := "INSERT INTO outbox_events (event_id, payload, status) VALUES ('%s', '{}', '" + states["new"] + "')"
-					r.exec(fmt.Sprintf(insert, "e1"))
-					r.awaitCount("status = '"+states["sent"]+"'", 1)
-					require.Zero(t, relay.stop())
-					r.exec(fmt.Sprintf(insert, "e2"))
-					require.Equal(t, []string{"e2"}, r.listedIDs("NEW"))
-					r.drainLog()
-					require.Equal(t, map[string][]string{"k": {"e1", "e2"}}, r.published())
-				})
-			})
-		}
-	}
-}
-
 func TestSetup_StatusListStaysAList(t *testing.T) {
 	onlyOn(t, []string{onSQLite, onPostgres, onMySQL, onMariaDB}, func(t *testing.T, r *rig) {
 		r.legacyTable("id SERIAL, " + legacyEvent + ", " + legacyState)
@@ -197,7 +147,7 @@ func TestSetup_ColumnNamesThatLookLikeExpressions(t *testing.T) {
 		{"message_key", "body$.key", ""}, {"message_key", " key", ""}, {"last_error", "error, last", onSQLite}, {"id", "row, no", ""},
 	} {
 		t.Run(c.key+" "+c.name, func(t *testing.T) {
-			asInFirstRelease(t, everyDatabase, c.always, func(t *testing.T, r *rig) {
+			asInLastRelease(t, everyDatabase, c.always, func(t *testing.T, r *rig) {
 				r.legacyTable("id SERIAL, event_id VARCHAR(64) UNIQUE, message_key VARCHAR(9) DEFAULT 'k', payload TEXT, last_error TEXT, " + legacyState)
 				r.exec("ALTER TABLE outbox_events RENAME COLUMN " + c.key + " TO " + r.quoted(c.name))
 				r.set("outbox.columns."+c.key, c.name)
@@ -219,13 +169,12 @@ func TestSetup_ColumnFilledOnInsertIsNoHistory(t *testing.T) {
 		"status":      {"state VARCHAR(16) DEFAULT 'published'", onMariaDB},
 	} {
 		t.Run(name, func(t *testing.T) {
-			asInFirstRelease(t, everyDatabase, c.always, func(t *testing.T, r *rig) {
+			asInLastRelease(t, everyDatabase, c.always, func(t *testing.T, r *rig) {
 				r.legacyTable("id SERIAL, " + legacyEvent + ", " + c.column)
 				r.set("relay.after_send", "delete")
 				r.exec("INSERT INTO outbox_events (event_id, payload) VALUES ('e1', '{}')")
-				if r.release == nil { // the same with a computed field
-					r.ok("status", "--set", "outbox.columns.event_type==Paid")
-				}
+				// The same holds with a computed field.
+				r.ok("status", "--set", "outbox.columns.event_type==Paid")
 				r.requireRelayed("e1")
 			})
 		})

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -83,12 +82,10 @@ func TestUpgrade_FinishesMappedTableAfterReleasedRelayIsKilled(t *testing.T) {
 }
 
 func TestUpgrade_SharesLanesWithReleasedRelay(t *testing.T) {
-	eachRelease(t, "run", func(t *testing.T, rel *release) {
+	withLastRelease(t, func(t *testing.T, rel *release) {
 		rel.on(t, everyDatabase, onMySQL, func(t *testing.T, r *rig) {
 			want := crashReleased(r)
-			if strings.Contains(r.ok("config", "print"), "min_active:") { // Without it, one of the two would stand by.
-				r.set("relay.min_active", "2")
-			}
+			r.set("relay.min_active", "2") // Otherwise one of the two would stand by.
 			old := r.start("run", "--set", "relay.name=old")
 			r.upgrade()
 			relay := r.start("run", "--set", "relay.name=new")

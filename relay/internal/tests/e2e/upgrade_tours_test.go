@@ -10,14 +10,13 @@ import (
 // A tour is a session of an operator. A string is a command line, or a request to the relay that startRelay
 // started; a function prepares the next steps. $NAME is the name of the outbox, its topic and its consumer group.
 type tour struct {
-	since   string // a command of the first release that can take it
 	servers []string
 	always  string
 	steps   []any
 }
 
 var tours = map[string]tour{
-	"polling": {"run", everyDatabase, onSQLite, []any{
+	"polling": {everyDatabase, onSQLite, []any{
 		"version", "help", "completion bash", "config init", "config print", "config validate", "schema print",
 		"schema status", "status", "schema apply", "schema apply", "schema status",
 		"status --no-such-flag", "events show missing", "events retry missing", "status --database-url postgres://relay@$HANGUP/shop",
@@ -29,15 +28,13 @@ var tours = map[string]tour{
 		"compare", "events retry e7 --to-topic $NAME --dry-run",
 		"trace e1", "trace --key a", "verify", "verify --repair --dry-run", "lanes reset --dry-run", "lanes reset --yes", "plan --rate 10/s --size 1KB",
 	}},
-	"HTTP": {"run", everyDatabase, onPostgres, []any{
+	"HTTP": {everyDatabase, onPostgres, []any{
 		func(v *visit) {
 			v.ownTable()
 			v.createEffects()
 			eventTable{rig: v.rig}.write("a b c dead! dead")
-			if v.from.has(v.t, "prune") {
-				v.addOperator()
-				v.set("retention.sent", "1d")
-			}
+			v.addOperator()
+			v.set("retention.sent", "1d")
 			v.startRelay()
 			v.awaitCount("status IN ('SENT', 'DEAD')", 4)
 			v.relay.awaitMetric("outbox_publish_failure_total.+ 1")
@@ -66,7 +63,7 @@ var tours = map[string]tour{
 		"deadletters replay e2 --dry-run --group $NAME", "deadletters discard e3 --yes --group $NAME", "deadletters replay e2 --yes --group $NAME",
 		"inbox prune --group $NAME --older-than 720h",
 	}},
-	"blocked keys": {"inbox blocked", everyDatabase, "", []any{
+	"blocked keys": {everyDatabase, "", []any{
 		func(v *visit) {
 			v.ownTable()
 			v.createEffects()
@@ -82,11 +79,8 @@ var tours = map[string]tour{
 		"inbox release --group $NAME --key a --reason test --dry-run", "inbox release --group $NAME --key a --reason test --yes",
 		"inbox prune --group $NAME --older-than 720h --dry-run",
 	}},
-	"waits": {"inbox blocked", []string{onPostgres}, "", []any{
+	"waits": {[]string{onPostgres}, "", []any{
 		func(v *visit) {
-			if !v.from.since(formatVersion5) {
-				v.t.Skip("the release reports no waits")
-			}
 			v.ownTable()
 			v.createEffects()
 			v.addOperator()
@@ -99,7 +93,7 @@ var tours = map[string]tour{
 		"inbox blocked --group $NAME", "trace e1", "trace e2", "doctor --inbox",
 		"GET /api/v1/overview", "GET /api/v1/consumers", "GET /api/v1/blocked?group=$NAME", "GET /api/v1/event?id=e2",
 	}},
-	"outboxes": {"mode apply", everyDatabase, "", []any{
+	"outboxes": {everyDatabase, "", []any{
 		func(v *visit) {
 			other := newRig(v.t, onSQLite)
 			other.ownTable()
@@ -117,7 +111,7 @@ var tours = map[string]tour{
 		},
 		"GET /", "GET /api/v1/outboxes", "GET /api/v1/status", "GET /outboxes/$NAME/api/v1/events", "GET /metrics",
 	}},
-	"modes": {"mode apply", everyServer, "", []any{
+	"modes": {everyServer, "", []any{
 		func(v *visit) {
 			v.ownTable()
 			eventTable{rig: v.rig}.leaveFailures()
@@ -127,15 +121,15 @@ var tours = map[string]tour{
 		func(v *visit) { v.set("relay.after_send", "mark"); v.set("relay.snapshot", "") },
 		"mode apply --dry-run", "mode apply --yes", "mode apply --yes",
 	}},
-	"gap": {"source resume", everyServer, "", []any{
+	"gap": {everyServer, "", []any{
 		func(v *visit) { v.stopAtAGap() },
 		"source show", "source resume --dry-run", "source resume --yes", "source resume --yes",
 	}},
-	"retention": {"prune", everyDatabase, "", []any{
+	"retention": {everyDatabase, "", []any{
 		func(v *visit) { v.ownTable(); v.archivable(3) },
 		"prune", "prune --dry-run", "prune --yes", "archive restore archive --dry-run", "archive restore archive", "archive restore missing",
 	}},
-	"partitions": {"partitions list", everyServer, "", []any{
+	"partitions": {everyServer, "", []any{
 		func(v *visit) {
 			v.set("retention.sent", "7d")
 			v.set("retention.mode", "partition")
@@ -144,7 +138,7 @@ var tours = map[string]tour{
 		},
 		"partitions list", "partitions create --rotate", "partitions drop --dry-run", "partitions drop --yes",
 	}},
-	"log-only": {"source show", everyServer, "", []any{
+	"log-only": {everyServer, "", []any{
 		func(v *visit) { v.useLogOnly(); v.ownTable() },
 		"source show", "run --until-drained",
 		func(v *visit) {
@@ -158,7 +152,7 @@ var tours = map[string]tour{
 		"status", "source show", "events list", "source drop --yes", "events discard e2 --reason test --yes", "connect-config",
 		"source reset --no-snapshot --dry-run", "source reset --no-snapshot --yes", "source drop --dry-run", "source drop --yes",
 	}},
-	"files": {"keys list", []string{onSQLite}, "", []any{
+	"files": {[]string{onSQLite}, "", []any{
 		"keys create keys.json", "keys create keys.json", "keys add keys.json", "keys list keys.json", "keys promote keys.json $KEY",
 		func(v *visit) {
 			v.ownTable()
@@ -169,11 +163,11 @@ var tours = map[string]tour{
 		},
 		"catalog list", "catalog check --against old",
 	}},
-	"permissions": {"run", everyServer, "", []any{
+	"permissions": {everyServer, "", []any{
 		func(v *visit) { v.ownTable(); v.restrictTo("SELECT") },
 		"status", "run --until-drained", "inbox prune --group $NAME --older-than 720h",
 	}},
-	"dev": {"dev", []string{onSQLite}, onSQLite, []any{
+	"dev": {[]string{onSQLite}, onSQLite, []any{
 		func(v *visit) {
 			d := v.startDev()
 			v.compare("dev", func() []string { return v.jsonShapes(d.process.stdout.String()) })
@@ -181,7 +175,7 @@ var tours = map[string]tour{
 		"dev --kafka-listen 0 --listen off", // The directory is in use.
 		"dev --no-relay --listen off",
 	}},
-	"declared groups": {"dev", []string{onPostgres}, "", []any{
+	"declared groups": {[]string{onPostgres}, "", []any{
 		func(v *visit) {
 			v.ownTable()
 			v.createEffects()
@@ -198,5 +192,5 @@ var tours = map[string]tour{
 		},
 		"GET /metrics", "GET /api/v1/overview", "GET /api/v1/consumers", "doctor",
 	}},
-	"demo": {"demo", []string{onSQLite}, "", []any{"demo --orders 20"}},
+	"demo": {[]string{onSQLite}, "", []any{"demo --orders 20"}},
 }

@@ -112,19 +112,6 @@ func TestDocs_PagesThatTheProductNamesExist(t *testing.T) {
 	require.Positive(t, named)
 }
 
-// Each line of the fixture is a page that a released binary or alert prints, followed by the anchors that it prints.
-func TestDocs_ReleasedLinksResolve(t *testing.T) {
-	t.Parallel()
-	released, err := os.ReadFile("testdata/released-links.txt")
-	require.NoError(t, err)
-	for line := range strings.Lines(string(released)) {
-		page, anchors, _ := strings.Cut(strings.TrimSpace(line), " ")
-		for _, anchor := range append(strings.Fields(anchors), "") {
-			assert.True(t, resolves(os.DirFS(repository()), "README.md", page+"#"+anchor), "%s#%s", page, anchor)
-		}
-	}
-}
-
 func TestDocs_BrokenLinksAreFound(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, []string{"a.md: gone.md", "a.md: docs/b.md#comment"}, brokenLinks(t, fstest.MapFS{

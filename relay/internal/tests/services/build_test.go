@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -62,22 +61,12 @@ var python = built("venv/bin/python", `python3 -c 'import ensurepip, sys; sys.ex
 	"$OUT/venv/bin/pip" install --quiet --no-compile -r "$EXAMPLES/sqlalchemy/requirements.txt" -r testdata/python/requirements.txt
 	[ -f "$EXAMPLES/sqlalchemy/postrider.py" ] || "$OUT/venv/bin/pip" install --quiet --no-compile "$EXAMPLES/../sdk/python"`)
 
-// releasedFile returns the variable that makes a Python replica use the shop and the postrider.py of 0.6.0.
-func releasedFile(t testing.TB) string {
-	dir, err := exec.Command(checkout+"/dev/released", "76000fd7").Output()
-	require.NoError(t, err)
-	return "PYTHONPATH=" + strings.TrimSpace(string(dir)) + "/examples/sqlalchemy"
-}
-
-// springShop builds the shop on a generation of Boot, or as it was released.
+// springShop builds the shop on a generation of Boot, or as it is in the release of a commit.
 func springShop(kind string) func(testing.TB) string {
 	return built(kind+"/shop/target/shop.jar", "command -v mvn && command -v javac", "sh testdata/spring/build.sh "+kind)
 }
 
-var (
-	springJars        = map[string]func(testing.TB) string{"spring": springShop("boot4"), "spring3": springShop("boot3")}
-	releasedSpringJar = springShop("released")
-)
+var springJars = map[string]func(testing.TB) string{"spring": springShop("boot4"), "spring3": springShop("boot3")}
 
 func isSpring(language string) bool { return springJars[language] != nil }
 
@@ -91,7 +80,6 @@ const (
 	next                     // It also has the handlers in testdata.
 	impatient                // It is next, with both retry limits at shortLimit.
 	article                  // The article's loop replaces the example's consumer.
-	released                 // This is the shop of 0.6.0, with its copy of the library.
 )
 
 const shortLimit = 4 * time.Second
@@ -112,22 +100,22 @@ func command(t testing.TB, language string, v variant) []string {
 	if language == "python" {
 		return append([]string{python(t)}, map[variant][]string{
 			current:   {"-m", "shop"},
-			released:  {"-m", "shop"},
 			next:      {"testdata/python/next_shop.py"},
 			impatient: {"testdata/python/next_shop.py", seconds},
 			article:   {"testdata/python/article_loop.py"},
 		}[v]...)
 	}
-	java := []string{"java", "-Xmx256m", "-XX:+UseSerialGC"}
-	if _, timed := t.(*testing.B); !timed { // The optimizing compiler doubles the cost of a start.
-		java = append(java, "-XX:TieredStopAtLevel=1")
-	}
-	if v == released {
-		return append(java, "-jar", releasedSpringJar(t))
-	}
-	return append(append(java, "-jar", springJars[language](t)), map[variant][]string{
+	return append(java(t, springJars[language](t)), map[variant][]string{
 		next:      {"--spring.profiles.active=next"},
 		impatient: {"--spring.profiles.active=next", "--postrider.retry-for=" + seconds + "s", "--postrider.unknown-type-for=" + seconds + "s"},
 		article:   {"--spring.profiles.active=article", "--spring.kafka.listener.auto-startup=false"},
 	}[v]...)
+}
+
+func java(t testing.TB, jar string) []string {
+	line := []string{"java", "-Xmx256m", "-XX:+UseSerialGC"}
+	if _, timed := t.(*testing.B); !timed { // The optimizing compiler doubles the cost of a start.
+		line = append(line, "-XX:TieredStopAtLevel=1")
+	}
+	return append(line, "-jar", jar)
 }

@@ -177,22 +177,6 @@ func hungHandler(w *world) {
 	w.settle()
 }
 
-// Services keep their copy of the released library, and then replace it under the same group.
-func replacingTheReleasedCopy(w *world) {
-	w.setUp()
-	old := w.start(released)
-	refused := w.write(w.failing("constraint", w.event("OrderCreated", keyOn(0)))...)[0]
-	w.expect(old.order("first"))
-	w.settle(refused.id + " permanent")
-	w.underLoad(func() { w.start(current) })
-	w.underLoad(func() { old.end(syscall.SIGTERM) })
-	w.settle(refused.id + " permanent")
-	w.heal()
-	w.postrider("deadletters", "replay", "--group", w.name, refused.id, "--yes")
-	w.expect(refused)
-	w.settle(refused.id + " permanent")
-}
-
 func kafkaDown(w *world) {
 	w.setUp()
 	replica := w.launch(current, "KAFKA_BOOTSTRAP_SERVERS="+testport.Reserve(w.t).String())

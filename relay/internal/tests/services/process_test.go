@@ -50,9 +50,6 @@ func (w *world) run(cmd *exec.Cmd) *process {
 
 // launch starts a replica.
 func (w *world) launch(v variant, env ...string) *process {
-	if v == released && w.language == "python" {
-		env = append(env, releasedFile(w.t))
-	}
 	return w.launchLine(command(w.t, w.language, v), env...)
 }
 
@@ -71,8 +68,13 @@ func (w *world) launchLine(line []string, env ...string) *process {
 // start launches a replica, and waits until it serves requests and has joined the group.
 func (w *world) start(v variant, env ...string) *process {
 	w.t.Helper()
+	return w.join(func() *process { return w.launch(v, env...) })
+}
+
+func (w *world) join(launch func() *process) *process {
+	w.t.Helper()
 	before, _ := w.members()
-	p := w.launch(v, env...)
+	p := launch()
 	p.awaitServing()
 	w.await("the replica to join", func() bool {
 		n, stable := w.members()

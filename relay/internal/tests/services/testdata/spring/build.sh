@@ -1,12 +1,12 @@
 #!/bin/sh
 #
-# Usage: build.sh boot3|boot4|released
+# Usage: build.sh boot3|boot4|COMMIT
 #
 # Builds $OUT/KIND/shop/target/shop.jar from a copy of $EXAMPLES/spring, and installs nothing.
 
 set -eu
 dir=$OUT/$1 testdata=$PWD/testdata/spring modules='<module>shop</module>'
-[ "$1" != released ] || EXAMPLES=$(../../../../dev/released 76000fd7)/examples
+[ "${1#boot}" != "$1" ] || EXAMPLES=$(../../../../dev/released "$1")/examples
 mkdir -p "$dir/shop"
 cp -R "$EXAMPLES/spring/pom.xml" "$EXAMPLES/spring/src" "$dir/shop"
 
@@ -14,7 +14,7 @@ if [ -d "$EXAMPLES/../sdk/spring" ]; then
     modules="<module>sdk/spring</module>$modules"
     tar -cC "$EXAMPLES/.." LICENSE schema sdk/spring/pom.xml sdk/spring/src/main | tar -xC "$dir"
 fi
-if [ "$1" != released ] && [ -z "${POSTRIDER_TEST_EXAMPLES:-}" ]; then
+if [ "${1#boot}" != "$1" ] && [ -z "${POSTRIDER_TEST_EXAMPLES:-}" ]; then
     cp "$testdata"/*.java "$dir/shop/src/main/java/example/shop"
 fi
 cd "$dir"
