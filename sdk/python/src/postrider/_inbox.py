@@ -10,6 +10,7 @@ from sqlalchemy import Connection, Transaction, exc, text
 from ._database import database_of, require_transaction, stored_time
 from ._errors import ConsumerError, RejectedError, UnavailableError, error_code, is_unavailable, reason, summary
 from ._handlers import Handlers
+from ._outbox_table import describe_ahead
 from ._record import Record
 from ._sessions import Sessions
 from ._tracing import continued_trace
@@ -20,7 +21,7 @@ APPLIED = "applied"
 
 _INSERT = "INSERT INTO inbox_events (consumer_group, event_id) VALUES (:group, :id)"
 _FIND = "SELECT processed_at FROM inbox_events WHERE consumer_group = :group AND event_id = :id"
-_PRUNED = text("SELECT 1 FROM inbox_horizon WHERE consumer_group = :group AND horizon > :time")
+_PRUNED = "SELECT 1 FROM inbox_horizon WHERE consumer_group = :group AND horizon > :time"
 
 
 class Inbox:
@@ -31,7 +32,8 @@ class Inbox:
         self._mysql = database_of(sessions.engine.dialect) in ("mysql", "mariadb")
         self._insert = text(_INSERT if self._mysql else f"{_INSERT} ON CONFLICT DO NOTHING RETURNING processed_at")
         # A plain read would use or start the handler's snapshot. This lock needs only the SELECT privilege.
-        self._find = text(f"{_FIND} LOCK IN SHARE MODE" if self._mysql else _FIND)
+        lock = " LOCK IN SHARE MODE" if self._mysql else ""
+        self._find, self._pruned = text(_FIND + lock), text(_PRUNED + lock)
         self._has_read_horizon = False
 
     def apply(self, record: Record, before_commit: Callable[[], None] = lambda: None) -> str:
@@ -49,6 +51,8 @@ class Inbox:
             connection = self._sessions.engine.connect()
         with connection:
             try:
+                with _independent_of_event():
+                    describe_ahead(connection)
                 with connection.begin() as transaction:
                     return self.apply_in(transaction, record, before_commit)
             except BaseException as error:
@@ -133,7 +137,7 @@ class Inbox:
             return False
         # The margin allows for a producer whose clock is ahead of the database's.
         earliest = stored_time(database_of(connection.dialect), written - timedelta(minutes=5))
-        pruned = connection.scalar(_PRUNED, {"group": self._group, "time": earliest}) is not None
+        pruned = connection.scalar(self._pruned, {"group": self._group, "time": earliest}) is not None
         self._has_read_horizon = True
         return pruned
 

@@ -71,3 +71,10 @@ def describe(connection: Connection, table: sqlalchemy.TableClause) -> OutboxTab
     if rows:
         known[quoted] = described
     return described
+
+
+def describe_ahead(connection: Connection) -> None:
+    """Asks before a handler's transaction, whose snapshot MySQL's catalog would start when the handler writes."""
+    if database_of(connection.dialect) == "mysql" and "postrider_tables" not in connection.info:
+        with connection.begin():
+            describe(connection, sqlalchemy.table("outbox_events"))

@@ -4,10 +4,12 @@ import io.github.postrider.spring.Failure.Kind;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.List;
 import java.util.Set;
 import javax.sql.DataSource;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.dao.DataAccessException;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionException;
@@ -26,19 +28,23 @@ final class Inbox {
     private final DataSource dataSource;
     private final PlatformTransactionManager transactions;
     private final Handlers handlers;
+    private volatile List<Outbox> undescribed;
     private volatile boolean hasReadHorizon;
     private volatile boolean closed;
 
-    Inbox(String group, DataSource dataSource, PlatformTransactionManager transactions, Handlers handlers) {
+    Inbox(String group, DataSource dataSource, PlatformTransactionManager transactions, Handlers handlers,
+            List<Outbox> outboxes) {
         this.group = group;
         this.dataSource = dataSource;
         this.transactions = transactions;
         this.handlers = handlers;
+        this.undescribed = outboxes;
     }
 
     /** Makes one attempt in a transaction of its own. It returns false for a duplicate, and throws only a Failure. */
     boolean apply(Delivery delivery) {
         try {
+            describeOutboxes();
             return inTransaction(delivery);
         } catch (RuntimeException | Error e) {
             // A handler may have restored its interrupt, which would fail the pool's next connection.
@@ -46,6 +52,26 @@ final class Inbox {
             Failure failure = closed ? new Failure(Kind.UNAVAILABLE, STOPPED, e) : Failure.of(e);
             throw hasSurvived(delivery) ? partlyApplied(failure.getCause()) : failure;
         }
+    }
+
+    /** MySQL's catalog would start the snapshot of the first handler that writes an event, so it is read before. */
+    private void describeOutboxes() {
+        if (undescribed.isEmpty()) {
+            return;
+        }
+        TransactionStatus status = begin();
+        try {
+            Database database = current().database();
+            if (database == Database.MYSQL) {
+                undescribed.forEach(outbox -> outbox.describe(dataSource, database));
+            }
+        } catch (DataAccessException e) {
+            throw rollBack(status, new Failure(Kind.UNAVAILABLE, "cannot read the outbox's columns", e));
+        } catch (RuntimeException | Error e) {
+            throw rollBack(status, e);
+        }
+        undescribed = List.of();
+        transactions.rollback(status);
     }
 
     /** TransactionTemplate is not used, because it can log the handler's exception. */

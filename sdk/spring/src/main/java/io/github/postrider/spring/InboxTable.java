@@ -46,13 +46,17 @@ record InboxTable(Connection connection, Database database, String group) {
 
     /** Returns the row's processed_at, or null if there is no row. */
     Instant find(String id) throws SQLException {
-        // A plain read would use or start the handler's snapshot. This lock needs only the SELECT privilege.
-        return time(database.isMySqlOrMariaDb() ? FIND + " LOCK IN SHARE MODE" : FIND, group, id);
+        return time(latest(FIND), group, id);
     }
 
     /** Returns the time up to which rows may have been pruned, or null. */
     Instant horizon() throws SQLException {
-        return time("SELECT horizon FROM inbox_horizon WHERE consumer_group = ?", group);
+        return time(latest("SELECT horizon FROM inbox_horizon WHERE consumer_group = ?"), group);
+    }
+
+    /** A plain read would use or start the handler's snapshot. This lock needs only the SELECT privilege. */
+    private String latest(String select) {
+        return database.isMySqlOrMariaDb() ? select + " LOCK IN SHARE MODE" : select;
     }
 
     private Instant time(String sql, String... parameters) throws SQLException {

@@ -82,6 +82,13 @@ public class Outbox {
         return row.id();
     }
 
+    /** Reads the table's columns now, if it is in this database, so that the first write need not. */
+    void describe(DataSource in, Database database) {
+        if (described == null && in == dataSource) {
+            described = OutboxTable.describe(jdbc, database, tableName);
+        }
+    }
+
     private OutboxTable table(Database database) {
         OutboxTable table = described;
         // A missing table is looked for again, because a migration may create it.

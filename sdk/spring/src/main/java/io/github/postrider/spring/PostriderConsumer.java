@@ -81,7 +81,8 @@ public final class PostriderConsumer implements SmartLifecycle {
         OtherListeners.requireApart(context, properties);
         int concurrency = listenerProperty("concurrency", Integer.class, 1);
         Assert.state(concurrency > 0, "spring.kafka.listener.concurrency must be at least 1");
-        var inbox = new Inbox(properties.group(), dataSource, TransactionManagers.of(dataSource, context), handlers);
+        var inbox = new Inbox(properties.group(), dataSource, TransactionManagers.of(dataSource, context), handlers,
+                context.getBeanProvider(Outbox.class).stream().toList());
         poller = new Poller(properties, KafkaSettings.of(context, properties.group()), inbox, tracing, concurrency);
     }
 

@@ -6,6 +6,7 @@ import io.github.postrider.spring.TableEvents.Row;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import javax.sql.DataSource;
@@ -17,7 +18,7 @@ import org.springframework.util.ReflectionUtils;
 /** Passes one row of a test's outbox through the real inbox, and lets a handler's own exception reach the test. */
 record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext context, String group) {
     boolean apply(Row row) {
-        var inbox = new Inbox(group, dataSource, TransactionManagers.of(dataSource, context), handlers);
+        var inbox = new Inbox(group, dataSource, TransactionManagers.of(dataSource, context), handlers, List.of());
         var delivery = new Delivery(recordOf(row), null);
         try {
             return context.getBean(Tracing.class).continuing(delivery, group, () ->

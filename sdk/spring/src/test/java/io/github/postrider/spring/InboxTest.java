@@ -1,5 +1,6 @@
 package io.github.postrider.spring;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.catchThrowable;
 import static org.assertj.core.api.Assertions.catchThrowableOfType;
@@ -8,6 +9,7 @@ import static org.awaitility.Awaitility.await;
 import io.github.postrider.spring.Failure.Kind;
 import io.github.postrider.spring.Service.Stack;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -229,6 +231,24 @@ class InboxTest {
         assertNothingSaved();
     }
 
+    @ParameterizedTest
+    @MethodSource("mySqlStacks")
+    void handlerSeesWhatWasCommittedWhileItWaitedForItsLock(Stack stack) {
+        use(stack);
+        Outbox unused = service.outbox().withTable("outbox_events");
+        use(unused);
+        var seen = new ArrayList<Integer>();
+        service.bean(Service.Script.class).action = ignored -> {
+            unused.write("A", "1", "Next", Map.of());
+            service.database().jdbc().update("INSERT INTO effects (name) VALUES (?)", "another member " + seen.size());
+            seen.add(service.jdbc().queryForObject("SELECT COUNT(*) FROM effects", Integer.class));
+        };
+        Delivery old = Service.delivery("old", "Scripted", "{}");
+        old.record.headers().add("postrider_origin_time", Instant.now().minusSeconds(3600).toString().getBytes(UTF_8));
+        List.of(event, old, Service.delivery("new", "Scripted", "{}")).forEach(inbox::apply);
+        assertThat(seen).containsExactly(1, 2, 3);
+    }
+
     @Test
     void payloadThatDoesNotFitFailsAtOnce() {
         use(new Stack(Database.POSTGRES, true, true));
@@ -247,9 +267,13 @@ class InboxTest {
 
     private void use(Stack stack) {
         service = Service.shared(stack);
+        use(service.outbox());
+    }
+
+    private void use(Outbox outbox) {
         DataSource dataSource = service.bean(DataSource.class);
         var manager = TransactionManagers.of(dataSource, service.context());
-        inbox = new Inbox("group", dataSource, manager, service.bean(Handlers.class));
+        inbox = new Inbox("group", dataSource, manager, service.bean(Handlers.class), List.of(outbox));
     }
 
     private boolean apply(Runnable handler) {
