@@ -102,7 +102,7 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 		}
 		return c.onStore(cmd.Context(), role, func(cfg *store.Target, store store.Outbox) error {
 			c.warnStatusCollisions(cfg.Table().States, filter.States)
-			options.Logger, options.Audit.Table = c.logger(&cfg.Config), cfg.Table().Name
+			options.Logger, options.Audit.Table, options.Router = c.logger(&cfg.Config), cfg.Table().Name, new(cfg.Router())
 			if options.ToTopic == "NAME" && ops.FindTopic(cmd.Context(), cfg, options.ToTopic) != nil { // A remedy was pasted as it is.
 				return &usageError{thing: "--to-topic", reason: "NAME is a placeholder, and no such topic was found", next: "replace NAME with the topic's name"}
 			}

@@ -18,7 +18,7 @@ func eventsReplayCommand(c *cli) *cobra.Command {
 	var options ops.ReplayOptions
 	var rate, after string
 	replay := func(ctx context.Context, store store.Outbox, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
-		o.Progress = c.replayProgress()
+		o.Progress, o.NeedsAge = c.replayProgress(), !options.NoHeader
 		f.After, options.RepairOptions = relay.RowID(after), o
 		return ops.Replay(ctx, store, f, options)
 	}
@@ -27,6 +27,7 @@ func eventsReplayCommand(c *cli) *cobra.Command {
 		Short: "Publish SENT events again",
 		Long: "Queue SENT events for the relays to publish again, in order within each key. They keep their event ids\n" +
 			"and gain the header postrider_replay. The command pauses while 10,000 events are waiting.\n" +
+			"It refuses events whose records could not carry that header and their age, unless you pass --no-header.\n" +
 			"Every group reads them, after any newer events of their keys. One without an inbox applies them again.\n" +
 			"An inbox drops those that it has recorded, unless you delete their inbox rows first.\n" +
 			"If a group has dead-lettered an event, replay its dead letter instead: the Go consumer drops a new copy.",
@@ -51,7 +52,7 @@ func eventsReplayCommand(c *cli) *cobra.Command {
 	flags.StringVar(&rate, "rate", "", "maximum rate, such as 500/s (default unlimited)")
 	flags.StringVar(&after, "after", "", "start after this row id, to continue a replay")
 	flags.Var(duration.NewValue(&options.Wait, time.Minute), "wait", "longest pause for the relays to catch up")
-	flags.BoolVar(&options.NoHeader, "no-header", false, "do not add postrider_replay to the headers column")
+	flags.BoolVar(&options.NoHeader, "no-header", false, "replay without the headers that show an event's age; a pruned inbox may apply it again")
 	return cmd
 }
 

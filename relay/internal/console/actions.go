@@ -50,6 +50,9 @@ type plan struct {
 	Warnings   []string   `json:"warnings,omitempty"`
 	Sample     []planItem `json:"sample,omitempty"`
 
+	Topics     []topicCount `json:"topics,omitempty"`      // that the events are for now, the largest first
+	MoreTopics int          `json:"more_topics,omitempty"` // beyond maxPlanTopics
+
 	NonBlocking bool `json:"-"` // Some of its dead letters do not block their keys.
 
 	Args []string `json:"-"` // the CLI's subcommand and flags
@@ -77,6 +80,22 @@ func (s *Server) bind(p *plan) *plan {
 		return outcome{}, errors.New("the preview was made by a newer relay; confirm it there")
 	}
 	return p
+}
+
+// maxPlanTopics keeps a plan small enough to share, if a template has given each event its own topic.
+const maxPlanTopics = 500
+
+type topicCount struct {
+	Topic string `json:"topic"`
+	Count int64  `json:"count"`
+}
+
+func (p *plan) setTopics(counts map[string]int64) {
+	for topic, n := range counts {
+		p.Topics = append(p.Topics, topicCount{clipText(249, topic), n})
+	}
+	slices.SortFunc(p.Topics, func(a, b topicCount) int { return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Topic, b.Topic)) })
+	p.Topics, p.MoreTopics = p.Topics[:min(len(counts), maxPlanTopics)], max(0, len(counts)-maxPlanTopics)
 }
 
 type planItem struct {

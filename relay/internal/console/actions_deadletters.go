@@ -62,6 +62,9 @@ func describeDeadLetterPlan(verb string, act deadletters.Act, found deadletters.
 	if p.Args = append(p.Args, "--limit", strconv.Itoa(min(found.Done, act.Limit))); act.WithEarlier {
 		p.Args = append(p.Args, "--with-earlier")
 	}
+	if p.Count > 0 {
+		p.Topics = []topicCount{{f.Topic, p.Count}}
+	}
 	var selected deadfacts.Selection
 	for i := range found.Letters {
 		selected.Add(deadfacts.Of(&found.Letters[i]))

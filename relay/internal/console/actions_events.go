@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"net/http"
 	"net/url"
@@ -30,12 +31,18 @@ func eventPlanner(verb string) planner {
 		}
 		p := &plan{IDs: filter.EventIDs}
 		warn := func(text string) { p.Warnings = append(p.Warnings, text) }
-		repair, err := ops.PlanRepair(ctx, b.Store, verb, filter, ops.RepairOptions{Warn: warn, ToTopic: strings.TrimSpace(query.Get("to_topic"))})
+		repair, err := ops.PlanRepair(ctx, b.Store, verb, filter, ops.RepairOptions{Warn: warn, ToTopic: strings.TrimSpace(query.Get("to_topic")),
+			Router: new(s.Config.Router()), NeedsAge: !query.Has("no_header")})
 		if ctx.Err() != nil { // even without an error, since the order check may have been cut short
 			return nil, problem(http.StatusServiceUnavailable, "action.timeout", verb)
 		}
-		if err != nil {
+		if errors.Is(err, ops.ErrNoAge) {
+			return nil, &httpError{status: http.StatusBadRequest, key: "action.no_header_required", cause: err}
+		} else if err != nil {
 			return nil, err
+		}
+		if p.setTopics(repair.Topics); query.Has("no_header") {
+			warn("the records will not show their age, so " + ops.ErrNoAge.Error())
 		}
 		p.Count, p.Skipped, p.More, p.Deletes, p.OutOfOrder = repair.Done, repair.Skipped, repair.More, repair.Deletes, repair.OutOfOrder
 		if missing := ops.TopicWarning(ctx, s.Config, strings.TrimSpace(query.Get("to_topic"))); missing != "" {
@@ -59,10 +66,12 @@ func eventPlanner(verb string) planner {
 }
 
 func (s *Server) repairFilter(verb string, query url.Values) (relay.Filter, error) {
-	filter, err := ops.ParseFilter(query, map[string][]string{"replay": {"after"}, "retry": {"to_topic"}}[verb]...)
+	filter, err := ops.ParseFilter(query, map[string][]string{"replay": {"after", "no_header"}, "retry": {"to_topic"}}[verb]...)
 	filter.Limit = cmp.Or(filter.Limit, ops.DefaultLimit)
 	switch {
 	case err != nil:
+	case query.Has("no_header") && !slices.Equal(query["no_header"], []string{"true"}):
+		err = problem(http.StatusBadRequest, "deadletters.invalid_parameter", "no_header", "true")
 	case filter.Limit > maxPlanEvents:
 		err = problem(http.StatusBadRequest, "action.limit_too_high", formatNumber(maxPlanEvents))
 	case verb == "replay":
@@ -75,7 +84,9 @@ func (s *Server) repairFilter(verb string, query url.Values) (relay.Filter, erro
 func repairArgs(verb string, query url.Values, filter relay.Filter, count int64) []string {
 	args := []string{"events", verb}
 	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if name != "id" && name != "limit" {
+		if name == "no_header" {
+			args = append(args, "--no-header")
+		} else if name != "id" && name != "limit" {
 			args = append(args, "--"+strings.ReplaceAll(name, "_", "-"), strings.Join(query[name], ","))
 		}
 	}
@@ -90,7 +101,7 @@ func (s *Server) runRepair(ctx context.Context, repair *ops.Plan, query url.Valu
 	if err != nil {
 		return outcome{}, err
 	}
-	res, err := repair.Run(ctx, b.Store, ops.ReplayOptions{RepairOptions: ops.RepairOptions{
+	res, err := repair.Run(ctx, b.Store, ops.ReplayOptions{NoHeader: query.Has("no_header"), RepairOptions: ops.RepairOptions{
 		Audit: ops.Audit{Table: s.Config.Table().Name, Actor: x.Actor, Reason: x.Reason},
 		Progress: func(done int64, _ int, waiting bool) {
 			if x.Progress(done, waiting); !waiting {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
@@ -118,7 +119,7 @@ func (c *Cause) add(row *relay.EventRow) {
 	} else {
 		c.Failed.Value++
 	}
-	if !strings.Contains(row.LastError, " topic "+c.Topic+":") { // the client's size limit spans topics
+	if parseCause(row.LastError).Topic != c.Topic { // the client's size limit spans topics
 		c.Topic = ""
 	}
 	if len(c.Examples) < maxExamples {
@@ -127,8 +128,8 @@ func (c *Cause) add(row *relay.EventRow) {
 }
 
 var (
-	// relayError matches the start of relay.Failure.Error.
-	relayError = regexp.MustCompile(`^(\[[a-z]+\] ([A-Z0-9_]+):)(?: topic ([\w.-]+):)?`)
+	// relayError matches the start of relay.Failure.Error. An invalid topic is quoted.
+	relayError = regexp.MustCompile(`^(\[[a-z]+\] ([A-Z0-9_]+):)(?: topic ([\w.-]+):| topic ("(?:[^"\\]|\\.)*"))?`)
 	// sizeLimit matches what tells the size limits apart. It follows the record's size, so the topic is taken from the remedy.
 	sizeLimit = regexp.MustCompile(`^ record is \d+ bytes, (client limit \d+ \([^()]+\)|topic limit [ -~]+? --entity-name '[\w.-]+')`)
 	// foreignError matches the first line of another program's error, up to where ids and sizes make it unique.
@@ -143,6 +144,9 @@ func parseCause(lastError string) Cause {
 		return Cause{Match: strings.TrimSpace(foreignError.FindString(text)), Message: text}
 	}
 	c := Cause{Match: m[0], Code: m[2], Topic: m[3]}
+	if m[4] != "" {
+		c.Topic, _ = strconv.Unquote(m[4])
+	}
 	if limit := sizeLimit.FindStringSubmatch(text[len(m[0]):]); limit != nil {
 		c.Match = limit[1]
 	}

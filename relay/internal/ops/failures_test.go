@@ -16,6 +16,8 @@ func TestParseCause(t *testing.T) {
 			Message: "topic a.b: 9 bytes (max.message.bytes)", Remedy: "raise it (or not)"},
 		"redirected to topic a: [permanent] X: topic a: missing (create it)": {
 			Match: "[permanent] X: topic a:", Code: "X", Topic: "a", Message: "topic a: missing", Remedy: "create it"},
+		`[permanent] X: topic "b/\"ad" contains '/' (rename it)`: {
+			Match: `[permanent] X: topic "b/\"ad"`, Code: "X", Topic: `b/"ad`, Message: `topic "b/\"ad" contains '/'`, Remedy: "rename it"},
 		"[relay] X: full (buffer.memory)":      {Match: "[relay] X:", Code: "X", Message: "full (buffer.memory)"},
 		"[relay] X: cut (by the col":           {Match: "[relay] X:", Code: "X", Message: "cut (by the col"},
 		"TimeoutException: expiring 3 records": {Match: "TimeoutException: expiring", Message: "TimeoutException: expiring 3 records"},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/gob"
+	"maps"
 	"slices"
 
 	"github.com/postrider/postrider/relay"
@@ -16,6 +17,7 @@ const planSample = 10
 type Plan struct {
 	Repair                  // Done is the number of events selected
 	Sample []relay.EventRow // the oldest few
+	Topics map[string]int64 // all events by their present topic, if RepairOptions.Router is set
 
 	verb, toTopic string
 	filter        relay.Filter
@@ -46,6 +48,9 @@ func (r *repair) describe(ctx context.Context, p *Plan, first []relay.EventRow, 
 	r.selection = auditSelection(p.filter, first)
 	if r.ToTopic != "" {
 		r.selection.Filters["to_topic"] = r.ToTopic
+		if topics := slices.Sorted(maps.Keys(r.countTopics(nil, first))); len(topics) > 1 {
+			r.warn("these events are for different topics (%s), and all go to %s", quoteFirst(topics, 10), r.ToTopic)
+		}
 		if waiting, _ := r.sql().Misrouted(ctx, first); len(waiting) > 0 { // the change itself reports an error
 			r.warn("later events (%d) of these keys name the same wrong topic, and go to %s too", len(waiting), r.ToTopic)
 		}
@@ -61,11 +66,30 @@ func (r *repair) describe(ctx context.Context, p *Plan, first []relay.EventRow, 
 	}
 }
 
+// countTopics adds rows to the counts of the topics that they are routed to, valid or not.
+func (r *repair) countTopics(counts map[string]int64, rows []relay.EventRow) map[string]int64 {
+	if r.Router == nil {
+		return nil
+	}
+	if counts == nil {
+		counts = map[string]int64{}
+	}
+	for i := range rows {
+		to, _ := r.Router.Route(&rows[i].Event)
+		counts[to.Topic]++
+	}
+	return counts
+}
+
 // Run changes the selected events that are still eligible, and no others. It ignores o.DryRun and o.Confirm.
 func (p *Plan) Run(ctx context.Context, store store.Outbox, o ReplayOptions) (Repair, error) {
 	o.ToTopic = p.toTopic
 	r, res := newRepair(store, p.verb, o.RepairOptions), p.Repair
 	r.selection, res.Done = p.selection, 0
+	if o.NoHeader {
+		r.selection.Filters = map[string]string{"no_header": "true"}
+		maps.Copy(r.selection.Filters, p.selection.Filters)
+	}
 	err := r.audited(ctx, &res, func() error {
 		if p.verb == "replay" {
 			return o.requeue(ctx, store, p.ids, &res)

@@ -29,6 +29,10 @@ type RepairOptions struct {
 	Warn    func(string) // optional; order warnings come before Confirm
 	Audit   Audit
 	ToTopic string // Retry sends the events there instead
+	// Router, if set, lets a plan name the topics that its events are for.
+	Router *relay.Router
+	// NeedsAge refuses a replay whose records cannot tell a pruned inbox how old their events are.
+	NeedsAge bool
 	// Progress, if set, is called after each batch of a Plan or a replay, and while a replay waits for a relay.
 	Progress func(done int64, total int, waiting bool)
 	// Grace limits how long a batch may continue after a cancellation; 0 leaves it to the statement timeout.
@@ -200,6 +204,7 @@ func (r *repair) list(ctx context.Context, p *Plan) error {
 	for i := range rows {
 		p.ids = append(p.ids, rows[i].ID)
 	}
+	p.Topics = r.countTopics(nil, rows)
 	p.Done = int64(len(rows))
 	return nil
 }

@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -54,7 +55,7 @@ func (r *repair) planReplay(ctx context.Context, filter relay.Filter) (*Plan, er
 		return p, err
 	}
 	filter.States = r.states // p.filter stays as requested, for the audit entry
-	ids, first, err := r.selectSent(ctx, filter, &p.Repair)
+	ids, first, err := r.selectSent(ctx, filter, p)
 	if err != nil || len(ids) == 0 {
 		return p, err
 	}
@@ -63,9 +64,33 @@ func (r *repair) planReplay(ctx context.Context, filter relay.Filter) (*Plan, er
 	return p, nil
 }
 
+// ErrNoAge is in the chain of a replay's refusal under RepairOptions.NeedsAge.
+var ErrNoAge = errors.New("a consumer whose inbox was pruned would apply these events again")
+
+// checkAge refuses rows whose replay would lack the header with their age.
+func (r *repair) checkAge(ctx context.Context, rows []relay.EventRow) error {
+	if !r.NeedsAge || len(rows) == 0 {
+		return nil
+	}
+	cause := "the table has no headers column, or record.headers.deny drops " + sqlstore.ReplayHeader
+	if err := r.store.Can(ctx, store.ReplayHeader); err == nil {
+		i := slices.IndexFunc(rows, func(row relay.EventRow) bool { return row.CreatedAt.IsZero() })
+		if i < 0 {
+			return nil
+		}
+		cause = fmt.Sprintf("event %q has no created_at", rows[i].ID)
+	} else if relay.AsSetup(err) == nil {
+		return err
+	}
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Err: ErrNoAge,
+		Reason: ErrNoAge.Error() + ", because their records cannot carry their age: " + cause,
+		Fix:    "if no inbox was pruned of these events, or applying them twice does no harm, pass --no-header"}
+}
+
 // selectSent returns the row ids to replay, in order, and the first rows. Selecting them all in advance keeps a
 // slow replay from chasing new events or losing old ones as the --since window moves.
-func (r *repair) selectSent(ctx context.Context, filter relay.Filter, res *Repair) (ids []string, first []relay.EventRow, err error) {
+func (r *repair) selectSent(ctx context.Context, filter relay.Filter, p *Plan) (ids []string, first []relay.EventRow, err error) {
+	res := &p.Repair
 	limit, page := cmp.Or(filter.Limit, math.MaxInt), filter
 	page.Limit = repairBatch
 	chunks := slices.Collect(slices.Chunk(slices.Compact(slices.Sorted(slices.Values(filter.EventIDs))), repairBatch))
@@ -94,7 +119,11 @@ func (r *repair) selectSent(ctx context.Context, filter relay.Filter, res *Repai
 			if err != nil {
 				return nil, nil, err
 			}
-			ids = append(ids, store.RowIDs(rows)...)
+			within := rows[:max(0, min(len(rows), limit-len(ids)))]
+			if err := r.checkAge(ctx, within); err != nil {
+				return nil, nil, err
+			}
+			ids, p.Topics = append(ids, store.RowIDs(rows)...), r.countTopics(p.Topics, within)
 			if byID || first == nil {
 				first = append(first, rows...)
 			}

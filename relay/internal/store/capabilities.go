@@ -7,6 +7,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 // Operation is something that not every outbox stores enough for.
@@ -17,6 +18,7 @@ const (
 	RetryOrDiscard Operation = iota
 	Redirect
 	History
+	ReplayHeader
 	SelectByAge
 	Schedule
 	Restore
@@ -45,6 +47,11 @@ var capabilities = [...]capability{
 	History: {operation: "`verify`, `events replay`, showing or archiving sent events", needs: "rows that are kept after sending: not `relay.after_send: delete`",
 		fix:      "to look for one event in Kafka: postrider trace EVENT_ID --topic TOPIC\nto send events again, insert them again",
 		byConfig: func(cfg *config.Config) bool { return cfg.Relay.AfterSend != "delete" }},
+	ReplayHeader: {operation: "`events replay` without `--no-header`", fix: "see postrider events replay --help",
+		needs: "a `created_at` value, and a `headers` column, a companion table or a parked table",
+		byTable: func(cfg *config.Config, t *sqlstore.Admin) bool {
+			return (cfg.LogOnly() || t.KeepsReplayHeader()) && !credential.Match(cfg.Record.Headers.Deny, sqlstore.ReplayHeader)
+		}},
 	SelectByAge: {operation: "`--since`, `retention.sent`", needs: "a time column", fix: "set outbox.columns.created_at, or remove retention.sent",
 		byTable: func(_ *config.Config, t *sqlstore.Admin) bool {
 			return t.Columns.CreatedAt+t.Columns.UpdatedAt+t.Columns.SentAt != ""

@@ -18,6 +18,9 @@ func Replayed(e *relay.Event) bool {
 	return slices.ContainsFunc(e.Headers, func(h relay.Header) bool { return h.Name == ReplayHeader })
 }
 
+// KeepsReplayHeader reports whether Requeue has a place for ReplayHeader.
+func (a *Admin) KeepsReplayHeader() bool { return !a.isPlain() || a.Columns.Headers != "" }
+
 // binder returns a function that appends a value to args and returns its placeholder.
 func (a *Admin) binder(args *[]any) func(any) string {
 	return func(v any) string {

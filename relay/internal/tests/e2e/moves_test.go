@@ -236,7 +236,7 @@ func TestExpiredOffsets_OldProgressDoesNotCancelAReplay(t *testing.T) {
 						SELECT CONCAT('e', i), 'Order', 'k', 'Created', '{}' FROM n ORDER BY i`, events))
 					r.drainLog()
 					lose(r)
-					r.ok("events", "replay", "e450", "--yes")
+					r.ok("events", "replay", "e450", "--yes", "--no-header")
 					r.ok(strings.Fields(next)...)
 					r.drainLog()
 					require.Equal(t, []string{"e450"}, r.published()["k"][events:])

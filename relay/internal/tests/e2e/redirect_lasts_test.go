@@ -58,7 +58,7 @@ func (r *rig) requireRedirected(records int) {
 
 func (r *rig) requireReplayRedirected(records int) {
 	r.t.Helper()
-	r.ok("events", "replay", "e1", "--yes")
+	r.ok("events", "replay", "e1", "--yes", "--no-header")
 	r.requireRedirected(records)
 }
 
@@ -131,7 +131,7 @@ func TestRedirect_LastsThroughChangesOfMode(t *testing.T) {
 					r.set("relay.snapshot", "")
 					r.ok("mode", "apply", "--yes")
 					r.requireRedirected(1)
-					r.ok("events", "replay", "e1", "--yes")
+					r.ok("events", "replay", "e1", "--yes", "--no-header")
 					r.useLogOnly()
 					r.ok("mode", "apply", "--yes")
 					r.requireRedirected(2)
