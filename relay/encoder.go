@@ -28,7 +28,12 @@ const DefaultContentType = "application/json"
 type Encoder struct {
 	Envelope    Envelope // defaults to EnvelopeNone
 	ContentType string   // defaults to DefaultContentType
-	DenyHeaders []string // row headers that never leave (credentials); case is ignored, and * and ? are wildcards
+
+	// DenyHeaders are row headers that are not published; case is ignored, and * and ? are wildcards. They add to
+	// authorization, proxy-authorization, cookie, set-cookie and names that end in password, secret or api-key.
+	DenyHeaders []string
+	// AllowHeaders are whole names of row headers that are published although they are denied.
+	AllowHeaders []string
 
 	Profile          string           // defaults to ProfilePostrider
 	Source           string           // the CloudEvents source attribute; defaults to /postrider

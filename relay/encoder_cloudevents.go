@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/cloudevents"
-	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 func (c *Encoder) cloudEvents() bool {
@@ -56,7 +55,7 @@ func (c *Encoder) rowAttribute(e *Event, attribute string) string {
 	}
 	for _, h := range e.Headers {
 		name, _ := cloudevents.Attribute(h.Name)
-		if name == attribute && !credential.Match(c.DenyHeaders, h.Name) && cloudevents.Check(name, string(h.Value)) == nil {
+		if name == attribute && !c.withholds(h.Name) && cloudevents.Check(name, string(h.Value)) == nil {
 			return string(h.Value)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay/internal/text/column"
-	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 // eventuateEnvelope builds the value that Eventuate Tram's consumers read. They detect duplicates by the ID header,
@@ -22,7 +21,7 @@ func (c *Encoder) eventuateEnvelope(e *Event) ([]byte, *Failure) {
 		if h.Name == replayHeader || c.Convert != nil && column.IsHeader(h.Name) {
 			continue
 		}
-		if !credential.Match(c.DenyHeaders, h.Name) && (h.Name != "ID" || len(h.Value) > 0) {
+		if !c.withholds(h.Name) && (h.Name != "ID" || len(h.Value) > 0) {
 			headers[h.Name] = string(h.Value)
 		}
 	}

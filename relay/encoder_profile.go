@@ -44,7 +44,7 @@ func (c *Encoder) headers(e *Event) []Header {
 	own := hs
 	for _, h := range e.Headers {
 		taken := slices.ContainsFunc(own, func(o Header) bool { return strings.EqualFold(o.Name, h.Name) })
-		if taken = taken || c.Convert != nil && column.IsHeader(h.Name); !taken && !contains(identityHeaders, h.Name) && !credential.Match(c.DenyHeaders, h.Name) {
+		if taken = taken || c.Convert != nil && column.IsHeader(h.Name); !taken && !contains(identityHeaders, h.Name) && !c.withholds(h.Name) {
 			hs = append(hs, h)
 			if h.Name == replayHeader && !e.CreatedAt.IsZero() {
 				hs = append(hs, Header{replaytime.Header, e.CreatedAt.UTC().AppendFormat(nil, time.RFC3339)})
@@ -55,6 +55,10 @@ func (c *Encoder) headers(e *Event) []Header {
 		return c.withAttributes(hs, e)
 	}
 	return hs
+}
+
+func (c *Encoder) withholds(rowHeader string) bool {
+	return credential.Withheld(c.DenyHeaders, c.AllowHeaders, rowHeader)
 }
 
 // blank follows Java's String.trim, which the event router uses.

@@ -82,7 +82,7 @@ func NewMetrics(version, revision string) *Metrics {
 		unknown: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "outbox_unknown_status_count",
 			Help: "Rows that are never sent because their status is NULL or not in outbox.states; counting stops at 1,000."}, nil),
 		credentials: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "outbox_credential_headers_total",
-			Help: "Headers of sent or dead events whose name suggests a credential, by whether record.headers.deny removed them."}, []string{"denied"}),
+			Help: "Headers of sent or dead events whose name suggests a credential, by whether they were kept out of Kafka."}, []string{"denied"}),
 		counts: &cachedCounts{},
 	}
 	info := prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_build_info",

@@ -117,8 +117,9 @@ type Record struct {
 
 // Headers rules over the row's headers.
 type Headers struct {
-	Deny []string // names that never leave; case is ignored, and * and ? are wildcards
-	Add  []Header
+	Deny  []string // names that are not published, beside credentials; case is ignored, and * and ? are wildcards
+	Allow []string // whole names that are published although they are credentials or denied
+	Add   []Header
 
 	Omit   []string // headers of the profile that are left out
 	Format string   // "raw", "string", "json" or "json-with-schema"

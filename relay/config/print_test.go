@@ -94,6 +94,9 @@ func TestLoaded_YAMLLoads(t *testing.T) {
 			if len(c.Record.Headers.Deny) == 0 {
 				c.Record.Headers.Deny = nil
 			}
+			if len(c.Record.Headers.Allow) == 0 {
+				c.Record.Headers.Allow = nil
+			}
 			if len(c.Record.Headers.Add) == 0 {
 				c.Record.Headers.Add = nil
 			}

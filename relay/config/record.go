@@ -25,7 +25,8 @@ type Header struct {
 func (c *Config) Encoder() relay.Encoder {
 	r := &c.Record
 	e := relay.Encoder{
-		Profile: r.Profile, Envelope: r.Envelope, ContentType: r.ContentType, DenyHeaders: r.Headers.Deny,
+		Profile: r.Profile, Envelope: r.Envelope, ContentType: r.ContentType,
+		DenyHeaders: r.Headers.Deny, AllowHeaders: r.Headers.Allow,
 		TombstoneOnEmpty: r.EmptyPayload == "tombstone", CompactJSON: r.JSON == "compact",
 		Source: cmp.Or(r.Source, "/"+c.Outbox.Name),
 	}
@@ -70,6 +71,11 @@ func (c *checker) deniedHeaders() {
 		}
 	}
 	c.Record.Headers.Deny = credential.Expand(c.Record.Headers.Deny)
+	for i, name := range c.Record.Headers.Allow {
+		if strings.TrimSpace(name) == "" || strings.ContainsAny(name, "*?,") {
+			c.bad(fmt.Sprintf("record.headers.allow[%d]", i), show(name)+" is not the name of one header", "list each header by its whole name")
+		}
+	}
 }
 
 func (c *checker) addedHeaders() {

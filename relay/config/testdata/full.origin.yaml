@@ -59,6 +59,7 @@ record:
   content_type: application/json                  # default
   headers:
     deny: [authorization, cookie]                 # f.yaml:25:19
+    allow: []                                     # default
     add: []                                       # default
     omit: []                                      # default
     format: raw                                   # default

@@ -59,6 +59,7 @@ record:
   content_type: application/json
   headers:
     deny: [authorization, cookie]
+    allow: []
     add: []
     omit: []
     format: raw

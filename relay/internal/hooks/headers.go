@@ -48,16 +48,17 @@ func (c *Headers) inspect(e *relay.Event) {
 			"row", string(e.Row), "event_type", e.Type)
 	}
 	cloudEvents := c.Record.Profile == relay.ProfileCloudEventsBinary || c.Record.Profile == relay.ProfileCloudEventsStructured
+	deny, allow := c.Record.Headers.Deny, c.Record.Headers.Allow
 	for _, h := range e.Headers {
-		if cloudEvents && overridden(e, h) && !credential.Match(c.Record.Headers.Deny, h.Name) && c.shouldWarn(h.Name) {
+		if cloudEvents && overridden(e, h) && !credential.Withheld(deny, allow, h.Name) && c.shouldWarn(h.Name) {
 			c.Log.Warn("header is not published, because the relay sets this CloudEvents attribute; map it in outbox.columns, or add it to record.headers.deny",
 				"header", h.Name, "event_id", e.ID)
 		}
 		if !credential.Is(h.Name) {
 			continue
 		}
-		denied := credential.Match(c.Record.Headers.Deny, h.Name)
-		if c.shouldWarn(h.Name) {
+		denied := credential.Withheld(deny, allow, h.Name)
+		if !credential.Allowed(allow, h.Name) && c.shouldWarn(h.Name) {
 			message := "header looks like a credential; stop writing it, or add it to record.headers.deny to keep it out of Kafka"
 			if denied {
 				message = "header looks like a credential; it is not published, but the application writes it to the outbox table"

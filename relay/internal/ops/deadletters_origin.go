@@ -105,7 +105,7 @@ func (o *origin) refusal(e *relay.Event, r *kgo.Record) string {
 	enc.CompactJSON = o.compacts()
 	want, failure := enc.Encode(e, to)
 	denied := func(h kgo.RecordHeader) bool {
-		return credential.Match(enc.DenyHeaders, h.Key) && !strings.HasPrefix(h.Key, "postrider_dead_") &&
+		return credential.Withheld(enc.DenyHeaders, enc.AllowHeaders, h.Key) && !strings.HasPrefix(h.Key, "postrider_dead_") &&
 			!slices.ContainsFunc(want.Headers, func(own relay.Header) bool { return own.Name == h.Key })
 	}
 	// Routes cannot be matched without the event's types, which Debezium's headers omit.
@@ -121,7 +121,7 @@ func (o *origin) refusal(e *relay.Event, r *kgo.Record) string {
 	case r.Key != nil && o.partitioner != partitioner.Murmur2:
 		return "needs record.partitioner" + notApplied
 	case slices.ContainsFunc(r.Headers, denied):
-		return "has a header in record.headers.deny" + notApplied
+		return "has a credential or another header under record.headers.deny" + notApplied
 	}
 	return ""
 }

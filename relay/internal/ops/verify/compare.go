@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/schedule"
+	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 const (
@@ -55,6 +56,8 @@ type entry struct {
 	Type       string // of the row's event
 	Subject    string // of the row's value
 
+	WithCredentials *entry // of a row: the other value that its record may have; see valueWithCredentials
+
 	Replay bool   // an operator had it sent again
 	Seq    int64  // the row's rank in id order, from 1
 	RowKey uint64 // the key that the relay orders by, which a route may replace in the record
@@ -82,7 +85,7 @@ func (c *Checker) addHeader(e *entry, name string, value []byte) {
 		e.Replay = true
 		return
 	}
-	if strings.HasPrefix(name, connectorHeader) || c.converter != nil && c.converter.IgnoresHeader(name) {
+	if strings.HasPrefix(name, connectorHeader) || credential.Unmistakable(name) || c.converter != nil && c.converter.IgnoresHeader(name) {
 		return
 	}
 	e.Sum.Headers += maphash.Comparable(seed, [2]uint64{maphash.String(seed, name), maphash.Bytes(seed, value)})
@@ -122,6 +125,10 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 	}
 	for _, h := range record.Headers {
 		c.addHeader(e, h.Name, h.Value)
+	}
+	if value := valueWithCredentials(encoder, &row.Event, to, record.Value); value != nil {
+		e.WithCredentials = new(*e)
+		c.summarize(e.WithCredentials, record.Key, value)
 	}
 	if row.Key != nil {
 		e.RowKey = maphash.String(seed, *row.Key) | 1

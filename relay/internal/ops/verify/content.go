@@ -40,8 +40,18 @@ func (c *Checker) summarize(e *entry, key, value []byte) {
 	e.Sum.Key, e.Sum.Value = hash(key), hash(value)
 }
 
-// differences is a differ that decodes a value under the schema that it carries.
+// differences is a differ that accepts either of a row's values.
 func (c *Checker) differences(row, record *entry) (parts []string, detail string) {
+	if row.WithCredentials != nil {
+		if parts, _ := c.decodedDifferences(row.WithCredentials, record); !slices.Contains(parts, "value") {
+			return parts, ""
+		}
+	}
+	return c.decodedDifferences(row, record)
+}
+
+// decodedDifferences is a differ that decodes a value under the schema that it carries.
+func (c *Checker) decodedDifferences(row, record *entry) (parts []string, detail string) {
 	if !row.IsDocument {
 		return digestDifferences(row, record)
 	}

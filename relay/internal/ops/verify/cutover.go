@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/credential"
 	"github.com/postrider/postrider/relay/internal/text/profile"
 )
 
@@ -52,6 +53,8 @@ type candidate struct {
 	eventID   string
 	record    relay.Record
 	published *kgo.Record
+
+	withCredentials []byte // see valueWithCredentials
 }
 
 // Compare sets what a relay would publish beside what another producer has published for the same events. It writes nothing.
@@ -67,11 +70,11 @@ func (c *Checker) Compare(ctx context.Context, o CompareOptions) (*Comparison, e
 	var candidates []*candidate
 	byTopic := map[string][]*candidate{}
 	for _, e := range events {
-		record, failure := c.encode(e)
+		x, failure := c.encode(e)
 		switch {
 		case failure == nil:
-			candidates = append(candidates, &candidate{eventID: e.ID, record: record})
-			byTopic[record.Topic] = append(byTopic[record.Topic], candidates[len(candidates)-1])
+			candidates = append(candidates, x)
+			byTopic[x.record.Topic] = append(byTopic[x.record.Topic], x)
 		case failure.Class == relay.ClassUnavailable:
 			return nil, unavailable(failure)
 		default:
@@ -101,15 +104,20 @@ func (c *Checker) Compare(ctx context.Context, o CompareOptions) (*Comparison, e
 	return result, nil
 }
 
-func (c *Checker) encode(e *relay.Event) (relay.Record, *relay.Failure) {
+func (c *Checker) encode(e *relay.Event) (*candidate, *relay.Failure) {
 	to, failure := c.router.Route(e)
 	if e.Malformed != nil {
 		failure = &relay.Failure{Text: e.Malformed.Error()}
 	}
 	if failure != nil {
-		return relay.Record{}, failure
+		return nil, failure
 	}
-	return c.encoder.Encode(e, to)
+	record, failure := c.encoder.Encode(e, to)
+	if failure != nil {
+		return nil, failure
+	}
+	record.Headers = slices.DeleteFunc(record.Headers, func(h relay.Header) bool { return credential.Unmistakable(h.Name) })
+	return &candidate{eventID: e.ID, record: record, withCredentials: valueWithCredentials(c.encoder, e, to, record.Value)}, nil
 }
 
 // newest keeps the last events that it was given.
@@ -169,6 +177,9 @@ func (c *Checker) findPublished(ctx context.Context, name string, candidates []*
 	wanted := map[string][]*candidate{}
 	for _, x := range candidates {
 		identities := []string{string(x.record.Key) + "\x00" + string(x.record.Value)}
+		if x.withCredentials != nil {
+			identities = append(identities, string(x.record.Key)+"\x00"+string(x.withCredentials))
+		}
 		if i := slices.IndexFunc(x.record.Headers, func(h relay.Header) bool { return h.Name == idHeader }); i >= 0 {
 			identities = []string{x.eventID, unwrapID(x.record.Headers[i].Value)}
 		}
@@ -202,12 +213,12 @@ func unwrapID(value []byte) string {
 	return strings.Trim(text, `"`)
 }
 
-// cloneRecord releases the fetch that a record is part of, and drops the headers that only name a connector's task.
+// cloneRecord releases the fetch that a record is part of, and drops credentials and the headers that only name a connector's task.
 func cloneRecord(r *kgo.Record) *kgo.Record {
 	clone := *r
 	clone.Key, clone.Value, clone.Headers = slices.Clone(r.Key), slices.Clone(r.Value), nil
 	for _, h := range r.Headers {
-		if !strings.HasPrefix(h.Key, connectorHeader) {
+		if !strings.HasPrefix(h.Key, connectorHeader) && !credential.Unmistakable(h.Key) {
 			clone.Headers = append(clone.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: slices.Clone(h.Value)})
 		}
 	}

@@ -23,7 +23,11 @@ type Difference struct {
 func (c *Checker) difference(x *candidate) *Difference {
 	theirs, ours := x.published, &x.record
 	d := &Difference{EventID: x.eventID, Record: &Position{theirs.Topic, theirs.Partition, theirs.Offset}}
-	if d.inBytes("key", theirs.Key, ours.Key, false) || d.inBytes("value", theirs.Value, ours.Value, len(c.cfg.Protect.Rules) > 0) {
+	value, secret := ours.Value, len(c.cfg.Protect.Rules) > 0 || x.withCredentials != nil
+	if x.withCredentials != nil && bytes.Equal(theirs.Value, x.withCredentials) {
+		value = x.withCredentials
+	}
+	if d.inBytes("key", theirs.Key, ours.Key, false) || d.inBytes("value", theirs.Value, value, secret) {
 		return d
 	}
 	names := [2][]string{{}, {}}

@@ -97,7 +97,7 @@ func (m *matcher) addUnchecked(record, neighbor *entry) error {
 }
 
 func (m *matcher) addByKey(e *entry) error {
-	e.Group, e.Value = groupOf(e.At.Topic, e.Sum.Key), nil
+	e.Group, e.Value, e.WithCredentials = groupOf(e.At.Topic, e.Sum.Key), nil, nil
 	return m.byKey.add(e)
 }
 

@@ -25,16 +25,17 @@ func TestCredentialHeaders_AreReportedByName(t *testing.T) {
 			p := r.start("run", "--set", "relay={"+mode+"}")
 			for i := range 3 {
 				r.exec(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, headers)
-					VALUES ($1, 'Order', 'k', 'Paid', '{"Authorization": "SECRET", "X-Auth-Token": "SECRET", "tenant": "north"}')`, fmt.Sprint("e", i))
+					VALUES ($1, 'Order', 'k', 'Paid', '{"Authorization": "SECRET", "X-Auth-Token": "SECRET", "X-Jwt": "SECRET", "tenant": "north"}')`, fmt.Sprint("e", i))
 				p.awaitMetric(fmt.Sprint("outbox_publish_success_total ", i+1))
 			}
-			p.awaitMetric(`outbox_credential_headers_total\{denied="true"\} 3`)
+			p.awaitMetric(`outbox_credential_headers_total\{denied="true"\} 6`)
 			p.awaitMetric(`outbox_credential_headers_total\{denied="false"\} 3`)
 			require.Zero(t, p.stop())
 			require.Equal(t, 1, strings.Count(p.stderr.String(), "Authorization"))
 			require.NotContains(t, p.stderr.String(), "SECRET")
 			record := r.records()[0]
-			require.Equal(t, "SECRET", header(record, "Authorization"))
+			require.Equal(t, "SECRET", header(record, "X-Jwt"))
+			require.Empty(t, header(record, "Authorization"))
 			require.Empty(t, header(record, "X-Auth-Token"))
 		})
 	}

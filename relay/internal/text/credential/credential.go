@@ -15,23 +15,30 @@ var Patterns = []string{
 	"*secret-key", "*secret_key", "*secretkey", "*private-key", "*private_key", "*privatekey",
 }
 
-// byLastLetter keeps Is cheap: it runs for every header of every event.
-var byLastLetter = func() (index [32][]string) {
-	for _, p := range Patterns {
+var recognized = indexByLastLetter(Patterns)
+
+// byLastLetter keeps matching cheap: it runs for every header of every event.
+type byLastLetter [32][]string
+
+func indexByLastLetter(patterns []string) *byLastLetter {
+	var index byLastLetter
+	for _, p := range patterns {
 		i := lastLetter(p)
 		index[i] = append(index[i], p)
 	}
-	return index
-}()
+	return &index
+}
+
+func (index *byLastLetter) match(name string) bool {
+	name = strings.TrimSpace(name)
+	return name != "" && Match(index[lastLetter(name)], name)
+}
 
 // lastLetter is the same for both cases of an ASCII letter.
 func lastLetter(s string) byte { return s[len(s)-1] % 32 }
 
 // Is reports whether a header's name matches Patterns.
-func Is(name string) bool {
-	name = strings.TrimSpace(name)
-	return name != "" && Match(byLastLetter[lastLetter(name)], name)
-}
+func Is(name string) bool { return recognized.match(name) }
 
 // Match reports whether a name matches any pattern, ignoring case and spaces around the name. In a pattern, * stands
 // for any text and ? for any character.
