@@ -44,7 +44,7 @@ func devCommand(c *cli) *cobra.Command {
 	flags.StringVar(&o.KafkaListen, "kafka-listen", dev.DefaultKafkaListen, "loopback address of the broker")
 	flags.StringVar(&o.Listen, "listen", "", "loopback address of the web console, or off (default "+dev.DefaultListen+", or else a free port)")
 	flags.BoolVar(&o.NoRelay, "no-relay", false, "run only the broker, for a service that embeds its relay or for postrider run")
-	flags.BoolVar(&yes, "yes", false, yesUsage)
+	flags.BoolVar(&yes, "yes", false, yesUsage+", unless a real relay is known to have published from the table")
 	return cmd
 }
 

@@ -85,7 +85,10 @@ func (c *cli) confirmDev(ctx context.Context, f dev.Findings, yes bool) error {
 		"It cannot see other publishers at work, or relays behind a pooler.\n",
 		printable(f.Reason), printable(f.Database), printable(f.Table), contents)
 	switch {
-	case yes:
+	case f.Named && !isTerminal(c.in):
+		return &usageError{thing: "dev", reason: "this table may belong to a real relay, so only an answer at a terminal can confirm it",
+			next: "use a development database, or omit --database-url\nif this database is only for development, start postrider dev once at a terminal; this directory remembers the answer"}
+	case yes && !f.Named:
 		return nil
 	case !isTerminal(c.in):
 		return &usageError{thing: "dev", reason: "confirmation required, but stdin is not a terminal", next: "if this database is only for development, answer once with --yes; this directory remembers it"}

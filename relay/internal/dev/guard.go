@@ -37,6 +37,7 @@ var errOtherServer = &relay.SetupError{Kind: relay.SetupConflict, Thing: "databa
 // Findings describe a database about which dev must ask.
 type Findings struct {
 	Reason   string // It is one or two sentences, and is empty if there is nothing to ask.
+	Named    bool   // A named relay has published from the table, or the names cannot be read. No flag may answer for it.
 	Database string // It has no password.
 	Table    string
 	Exists   bool // The outbox table does, and so the counts apply.
@@ -124,7 +125,7 @@ func (s *session) inspect(ctx context.Context, starting bool) (found Findings, e
 	if s.ownsDatabase() {
 		return found, nil
 	}
-	if found.Reason = s.judgeTable(ctx, pool, box); found.Reason == "" {
+	if found.Reason, found.Named = s.judgeTable(ctx, pool, box); found.Reason == "" {
 		return found, nil
 	}
 	return found, found.count(ctx, box)
@@ -142,8 +143,8 @@ func (s *session) judgeWithoutTable(ctx context.Context, pool *sql.DB) (string, 
 	return "This database may have an outbox under another name: " + strings.Join(names, ", ") + ".", nil
 }
 
-// judgeTable returns the reason to ask about the outbox table, or "". Signs of another publisher come first.
-func (s *session) judgeTable(ctx context.Context, pool *sql.DB, box store.Outbox) string {
+// judgeTable returns the reason to ask about the outbox table, or "", and Findings.Named. Signs of another publisher come first.
+func (s *session) judgeTable(ctx context.Context, pool *sql.DB, box store.Outbox) (reason string, named bool) {
 	unused := s.at.Config.Table().Own && s.neverHadAnEvent(ctx, pool, box)
 	relays, earlierDev, err := s.otherRelays(ctx, box)
 	verb := "published from"
@@ -152,14 +153,19 @@ func (s *session) judgeTable(ctx context.Context, pool *sql.DB, box store.Outbox
 	}
 	switch {
 	case err != nil:
-		return "The table outbox_cursor cannot be read, so a real relay may have used this outbox."
+		return "The table outbox_cursor cannot be read, so a real relay may have used this outbox.", !unused
 	case len(relays) == 1:
-		return fmt.Sprintf("The relay %q has %s this table.", relays[0], verb)
+		return fmt.Sprintf("The relay %q has %s this table.", relays[0], verb), !unused
 	case len(relays) > 1:
-		return fmt.Sprintf(`The relays "%s" have %s this table.`, strings.Join(relays, `", "`), verb)
+		return fmt.Sprintf(`The relays "%s" have %s this table.`, strings.Join(relays, `", "`), verb), !unused
 	case unused:
-		return ""
+		return "", false
 	}
+	return s.judgeRows(ctx, box, earlierDev), false
+}
+
+// judgeRows returns the reason to ask about a table on which no real relay has left its name, or "".
+func (s *session) judgeRows(ctx context.Context, box store.Outbox, earlierDev bool) string {
 	past, known := s.recall(ctx, box)
 	switch foreign, err := s.sentByAnother(ctx, box, past, known); {
 	case err != nil:

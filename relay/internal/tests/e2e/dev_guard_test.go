@@ -103,12 +103,28 @@ func TestDev_NamesARelayThatHasLeftNoSentRow(t *testing.T) {
 		r.drainLog()
 		r.insert(1, 1)
 		require.Regexp(t, `(?m)^The relay "`+r.name+`" has published from this table`, r.refusedDev(2, "--database-url", r.url))
+		require.NotContains(t, r.refusedDev(2, "--database-url", r.url, "--yes"), "--yes")
+		require.Contains(t, r.refusedDev(2, "--database-url", r.url, "--yes", "--dir=another"), "at a terminal")
 		require.Equal(t, 1, r.count("status = 'NEW'"))
-		for _, args := range [][]string{{"--yes"}, nil} {
-			d := r.startDev(append(args, "--database-url", r.url)...)
-			d.orders()
-			d.interrupt()
-		}
+		r.confirmDevAtTerminal("--database-url", r.url, "--yes")
+		d := r.startDev("--database-url", r.url)
+		d.orders()
+		d.interrupt()
+	}
+}
+
+func TestDev_YesAnswersForAnotherDevAndForARelayThatHasPublishedNothing(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.ownTable()
+	r.ok("run", "--until-drained")
+	r.startDev("--database-url", r.url, "--yes").interrupt()
+
+	r = newRig(t, onPostgres)
+	for _, dir := range []string{"one", "two"} {
+		d := r.startDev("--database-url", r.url, "--yes", "--dir", dir)
+		d.publishes(r, idHistory{})
+		d.interrupt()
 	}
 }
 

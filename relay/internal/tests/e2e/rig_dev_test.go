@@ -8,6 +8,7 @@ import (
 	"net/http/cookiejar"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/testport"
+	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 )
 
 // devRun is a running postrider dev. Its rig has dev's database and broker, and still the variables of the rig that started it,
@@ -52,6 +54,27 @@ func (r *rig) startDev(args ...string) *devRun {
 	d.admin = kadm.NewClient(d.kafkaClient())
 	r.t.Cleanup(d.admin.Close)
 	return d
+}
+
+// confirmDevAtTerminal answers dev's question with yes, and stops it once it has started.
+func (r *rig) confirmDevAtTerminal(args ...string) {
+	r.t.Helper()
+	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	if err != nil {
+		r.t.Skip("this system has no pseudo-terminals: " + err.Error())
+	}
+	defer terminal.Close()
+	path, err := current()
+	require.NoError(r.t, err)
+	p, cmd := &process{r: r}, exec.Command(path, append(r.devArgs(args...), "-o", "json")...)
+	cmd.Env, cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = r.env, r.dir, terminal, &p.stdout, &p.stderr
+	p.Process = testprocess.Start(r.t, cmd)
+	defer p.Kill()
+	p.awaitLog(`\[y/N\]`)
+	_, err = terminal.WriteString("y\n") // The terminal echoes it to the reader of this side.
+	require.NoError(r.t, err)
+	p.awaitOutput(`^.*\n`)
+	require.Zero(r.t, p.stop())
 }
 
 // awaitOutput is awaitLog for the standard output.
