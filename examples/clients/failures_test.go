@@ -74,7 +74,15 @@ func TestClients_ReplayAfterAPruneIsRejectedAndSoIsItsDeadLetter(t *testing.T) {
 	eachProgram(t, func(t *testing.T, w *world) {
 		w.exec(t, `INSERT INTO users VALUES ('u0')`)
 		w.exec(t, `INSERT INTO inbox_events (consumer_group, event_id, processed_at) VALUES ($1, 'pruned', now() - interval '40 days')`, w.group)
-		w.postrider(t, "inbox", "prune", "--group", w.group, "--older-than", "30d", "--yes", "--database-url", w.databaseURL)
+		brief, admin := w.topic+"-brief", kadm.NewClient(w.kafka) // The test broker keeps records for ever by default.
+		_, err := admin.CreateTopic(t.Context(), 1, -1, map[string]*string{"retention.ms": new("3600000")}, brief)
+		require.NoError(t, err)
+		defer func() { _, _ = admin.DeleteTopic(t.Context(), brief) }()
+		require.Eventually(t, func() bool {
+			ends, err := admin.ListEndOffsets(t.Context(), brief)
+			return err == nil && ends.Error() == nil
+		}, time.Minute, 20*time.Millisecond)
+		w.postrider(t, "inbox", "prune", "--group", w.group, "--older-than", "30d", "--topics", brief, "--yes", "--database-url", w.databaseURL)
 		writtenAgo := func(days int) kgo.RecordHeader {
 			at := time.Now().AddDate(0, 0, -days).UTC().Format(time.RFC3339Nano)
 			return kgo.RecordHeader{Key: "postrider_replay_origin_time", Value: fmt.Appendf(nil, "%q", at)}

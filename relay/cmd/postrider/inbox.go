@@ -27,7 +27,7 @@ func inboxCommand(c *cli) *cobra.Command {
 		Use:     "inbox",
 		Short:   "List and release a consumer's blocked keys, and prune its inbox",
 		Long:    "Work on a consumer's inbox tables. Set database.url to the consumer's database.",
-		Example: "  postrider inbox prune --group inventory --older-than 30d --dry-run --database-url postgres://app@localhost/inventory",
+		Example: "  postrider inbox prune --group inventory --older-than 30d --topics Order-events --dry-run --database-url postgres://app@localhost/inventory",
 	}
 	cmd.AddCommand(inboxBlockedCommand(c), inboxReleaseCommand(c), inboxPruneCommand(c))
 	return cmd
@@ -48,8 +48,8 @@ func inboxPruneCommand(c *cli) *cobra.Command {
 		Short: "Delete inbox rows for events too old to be redelivered",
 		Long: "Delete a group's old inbox_events rows in batches. Age is measured by the database's clock.\n" +
 			"The inbox then rejects records older than the cutoff, because it can no longer deduplicate them.\n" +
-			"With too short an age, events that are redelivered or still unread become dead letters. So always pass --topics,\n" +
-			"which refuses an --older-than below the topics' retention.ms and segment.ms plus --replay.\n" +
+			"With too short an age, events that are redelivered or still unread would become dead letters. So the command\n" +
+			"refuses an --older-than below the retention.ms and segment.ms of --topics, plus --replay.\n" +
 			"The command asks for confirmation only at a terminal. In a script, it deletes even without --yes.",
 		Example: "  postrider inbox prune --group inventory --older-than 30d --topics Order-events --replay 7d --dry-run -c postrider.yaml\n" +
 			"  postrider inbox prune --group inventory --older-than 30d --topics Order-events --limit 100000 -c postrider.yaml",
@@ -59,7 +59,7 @@ func inboxPruneCommand(c *cli) *cobra.Command {
 	fl := cmd.Flags()
 	fl.StringVar(&p.group, "group", "", "consumer group (required)")
 	fl.Var(duration.NewValue(&p.options.OlderThan, 0), "older-than", "minimum age of the rows to delete, such as 30d (required)")
-	fl.StringSliceVar(&p.topics, "topics", nil, "check --older-than against the retention of these topics")
+	fl.StringSliceVar(&p.topics, "topics", nil, "all topics that the group reads (required)")
 	fl.Var(duration.NewValue(&p.options.LongestReplay, 0), "replay", "how long past topic retention a record may be replayed")
 	fl.IntVar(&p.options.Batch, "batch", 1000, "maximum rows per DELETE statement")
 	fl.Int64Var(&p.options.Limit, "limit", 0, "maximum rows to delete (default no limit)")
@@ -77,8 +77,8 @@ func (p *inboxPrune) check() error {
 		return &usageError{thing: "--older-than", reason: fmt.Sprintf("must be at least %s", inbox.MinAge), next: "use a duration such as 30d"}
 	case p.options.LongestReplay < 0:
 		return &usageError{thing: "--replay", reason: "cannot be negative"}
-	case p.options.LongestReplay > 0 && len(p.topics) == 0:
-		return &usageError{thing: "--replay", reason: "requires --topics", next: "pass the topics that the group reads"}
+	case len(p.topics) == 0:
+		return &usageError{thing: "--topics", reason: "is required", next: "pass all topics that the group reads, so that --older-than can be compared with their retention"}
 	case p.options.Batch < 1:
 		return &usageError{thing: "--batch", reason: "must be at least 1"}
 	case p.options.Limit < 0:
@@ -95,10 +95,8 @@ func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 	for table := range strings.SplitSeq(envref.Lookup(c.environ, "POSTRIDER_ALLOW_CASCADE"), ",") {
 		p.options.AllowCascade = p.options.AllowCascade || strings.TrimSpace(table) == "inbox"
 	}
-	if len(p.topics) > 0 {
-		if err := p.compare(ctx, c); err != nil {
-			return err
-		}
+	if err := p.compare(ctx, c); err != nil {
+		return err
 	}
 	db, d, err := c.database(ctx, app.ExistingFile)
 	if err != nil {

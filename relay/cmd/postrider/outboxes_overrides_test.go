@@ -34,7 +34,7 @@ func TestACommandChangesNoOtherDatabaseThanItsFlagNames(t *testing.T) {
 	for _, command := range []string{
 		"archive restore " + dir, "prune", "events retry e", "events discard e --reason x", "events replay e", "partitions create", "partitions drop",
 		"mode apply", "lanes reset", "source reset --snapshot", "source resume", "source drop", "verify --repair", "schema apply", "run --until-drained",
-		"inbox prune --group g --older-than 30d", "inbox release --group g --key k --reason x", "deadletters replay e --group g", "deadletters discard e --group g --reason x",
+		"inbox prune --group g --older-than 30d --topics t", "inbox release --group g --key k --reason x", "deadletters replay e --group g", "deadletters discard e --group g --reason x",
 	} {
 		refused = append(refused, command+" --outbox a"+mixed+other)
 	}

@@ -32,7 +32,7 @@ var validArguments = map[string]string{
 	"archive restore": ".", "catalog check": ". --against .", "completion": "bash", "config init": "new.yaml --from-table outbox_events",
 	"deadletters discard": "--group g e1", "deadletters list": "--group g", "deadletters replay": "--group g e1",
 	"deadletters show": "--group g e1", "events discard": "--status DEAD --reason r", "events replay": "--status SENT",
-	"events retry": "--status DEAD", "events show": "e1", "inbox blocked": "--group g", "inbox prune": "--group g --older-than 30d",
+	"events retry": "--status DEAD", "events show": "e1", "inbox blocked": "--group g", "inbox prune": "--group g --older-than 30d --topics t",
 	"inbox release": "--group g --key k --reason r", "keys add": "keys.json", "keys create": "new.json", "keys list": "keys.json",
 	"keys promote": "keys.json 1", "prune": "--set retention.dead=1h", "run": "--dry-run",
 	"schema apply": "--database-url sqlite:new.db", "trace": "e1",
@@ -48,7 +48,7 @@ func usageErrors(cmd *cobra.Command) []string {
 		mistakes = append(mistakes, "extra")
 	}
 	invalid := map[string]string{"limit": "-1", "batch": "-1", "since": "?", "until": "?", "status": "?", "only": "?", "payload": "?",
-		"to-topic": "?", "older-than": "1s", "replay": "1d", "rate": "?", "wait": "-1s", "class": "?",
+		"to-topic": "?", "older-than": "1s", "replay": "-1h", "rate": "?", "wait": "-1s", "class": "?",
 		"all-outboxes": "true --outbox a", "snapshot": "true --no-snapshot"}
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		if value, ok := invalid[f.Name]; ok {
@@ -72,7 +72,7 @@ func hashFiles(t *testing.T) map[string][sha256.Size]byte {
 
 func TestUsageError_ChangesNothingInAnyCommand(t *testing.T) {
 	t.Chdir(t.TempDir())
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	require.NoError(t, err)
 	defer cluster.Close()
 	t.Setenv("POSTRIDER_DATABASE_URL", "sqlite:app.db")

@@ -226,7 +226,7 @@ func TestInboxPrune_PreviewsAndRefusesToCascade(t *testing.T) {
 		}
 		r.exec("INSERT INTO inbox_events (consumer_group, event_id, processed_at) VALUES ('g', 'e1', " + old + "), ('g', 'e2', " + old + ")")
 		r.exec("INSERT INTO inbox_events (consumer_group, event_id) VALUES ('g', 'e3')")
-		prune := []string{"inbox", "prune", "--group=g", "--older-than=30d"}
+		prune := []string{"inbox", "prune", "--group=g", "--older-than=30d", "--topics", r.briefTopic()}
 		require.Regexp(t, `would delete +2 `, r.ok(append(prune, "--dry-run")...))
 		require.Equal(t, 3, r.count("NOT EXISTS (SELECT 1 FROM inbox_horizon)"))
 

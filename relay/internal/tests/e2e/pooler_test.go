@@ -31,7 +31,7 @@ func TestPooler_SchemaAndInbox(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onPostgres)
 	r.usePooler()
-	r.runTwice("schema apply", "schema status", "inbox prune --older-than 30d --group billing")
+	r.runTwice("schema apply", "schema status", "inbox prune --older-than 30d --group billing --topics "+r.briefTopic())
 }
 
 func TestPooler_RelayAndOperatorCommands(t *testing.T) {

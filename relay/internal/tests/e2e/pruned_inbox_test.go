@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"crypto/rand"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +26,16 @@ func (r *rig) agedRecord(id string, hours time.Duration) *kgo.Record {
 		Headers: []kgo.RecordHeader{{Key: "event_id", Value: []byte(id)}}}
 }
 
-func (r *rig) pruneInbox() { r.ok("inbox", "prune", "--group", r.name, "--older-than", "30h") }
+// briefTopic returns a new topic for inbox prune. The rig's own keeps its records for ever.
+func (r *rig) briefTopic() string {
+	name := r.name + "-" + rand.Text()
+	r.createTopic(name, 1, map[string]*string{"retention.ms": new("3600000"), "segment.ms": new("3600000")})
+	return name
+}
+
+func (r *rig) pruneInbox() {
+	r.ok("inbox", "prune", "--group", r.name, "--older-than", "30h", "--topics", r.briefTopic())
+}
 
 func (r *rig) replayDeadLetters() {
 	r.run("deadletters", "replay", "--group", r.name, "--all", "--yes")

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
 func replayAndDiscard(w *world) {
@@ -99,7 +101,9 @@ func replayAfterPrune(w *world) {
 	layout := map[string]string{"postgres": time.RFC3339, "mysql": time.DateTime, "sqlite": "2006-01-02T15:04:05.000Z"}[w.dialect]
 	then := time.Now().UTC().Add(-40 * day).Format(layout)
 	w.exec(fmt.Sprintf("UPDATE outbox_events SET created_at = '%[1]s', sent_at = '%[1]s'; UPDATE inbox_events SET processed_at = '%[1]s'", then))
-	w.postrider("inbox", "prune", "--group", w.name, "--older-than", "30d", "--yes")
+	brief := w.name + "-brief" // The group's topic keeps its records for ever.
+	kafkatest.CreateTopic(w.t, w.brokers, brief, 1, map[string]string{"retention.ms": "3600000"})
+	w.postrider("inbox", "prune", "--group", w.name, "--older-than", "30d", "--topics", brief, "--yes")
 	require.Zero(w.t, w.count("inbox_events"))
 
 	w.postrider("events", "replay", applied.id, "--yes")
