@@ -116,7 +116,7 @@ func (b *Inbox) keepDays(ctx context.Context, db *sql.DB, options KeepOptions) (
 		return kept, fmt.Errorf("read the database's clock: %w", err)
 	}
 	kept.Horizon = now.Add(-options.OlderThan).Truncate(day)
-	if _, err := db.ExecContext(ctx, statements.raise, everyGroup, b.horizon.stamp(kept.Horizon)); err != nil {
+	if _, err := execCommitted(ctx, db, statements.raise, everyGroup, b.horizon.stamp(kept.Horizon)); err != nil {
 		return kept, fmt.Errorf("record the horizon in %s: %w", b.horizon.name, err)
 	}
 	move := b.keepMySQL

@@ -143,7 +143,9 @@ func (p *pruner) checkCascade(ctx context.Context) error {
 	if p.options.AllowCascade {
 		return nil
 	}
-	found, err := cascade.Find(ctx, cascade.On(p.db), p.table.dialect, p.table.name)
+	found, err := cascade.Find(ctx, func(ctx context.Context, query string, args ...any) ([]string, error) {
+		return committed(ctx, p.db, func(tx *sql.Tx) ([]string, error) { return cascade.On(tx)(ctx, query, args...) })
+	}, p.table.dialect, p.table.name)
 	if found == "" {
 		return err
 	}
@@ -152,8 +154,8 @@ func (p *pruner) checkCascade(ctx context.Context) error {
 }
 
 // count is the dry run of a walk up to end.
-func (p *pruner) count(ctx context.Context, end time.Time) error {
-	if err := p.db.QueryRowContext(ctx, p.sql.count, p.group, p.horizon.stamp(end)).Scan(&p.done.Notes); err != nil {
+func (p *pruner) count(ctx context.Context, end time.Time) (err error) {
+	if p.done.Notes, err = queryCommitted[int64](ctx, p.db, p.sql.count, p.group, p.horizon.stamp(end)); err != nil {
 		return fmt.Errorf("count old inbox rows: %w", err)
 	}
 	if p.done.Complete = p.options.Limit == 0 || p.done.Notes <= p.options.Limit; !p.done.Complete {
@@ -186,7 +188,7 @@ func (p *pruner) run(ctx context.Context) error {
 		p.done.Horizon = horizon
 		return nil
 	}
-	if _, err := p.db.ExecContext(ctx, p.sql.raise, p.group, p.horizon.stamp(horizon)); err != nil {
+	if _, err := execCommitted(ctx, p.db, p.sql.raise, p.group, p.horizon.stamp(horizon)); err != nil {
 		return fmt.Errorf("record the horizon in %s: %w", p.horizon.name, err)
 	}
 	p.done.Horizon = horizon
@@ -197,7 +199,7 @@ func (p *pruner) run(ctx context.Context) error {
 	reached, err := p.walk(ctx, begin, end)
 	if reached.After(begin) {
 		// However the walk ended, the next call need not come by here again.
-		_, noting := p.db.ExecContext(context.WithoutCancel(ctx), p.sql.reach, p.horizon.stamp(reached), p.group)
+		_, noting := execCommitted(context.WithoutCancel(ctx), p.db, p.sql.reach, p.horizon.stamp(reached), p.group)
 		err = errors.Join(err, noting)
 	}
 	p.done.Complete = err == nil && !reached.Before(end)
@@ -207,8 +209,8 @@ func (p *pruner) run(ctx context.Context) error {
 // begin returns where the last call ended, or the time of the oldest note.
 func (p *pruner) begin(ctx context.Context, end time.Time) (time.Time, error) {
 	for _, query := range []string{p.sql.reached, p.sql.oldest} {
-		var text sql.NullString
-		if err := p.db.QueryRowContext(ctx, query, p.group).Scan(&text); err != nil {
+		text, err := queryCommitted[sql.NullString](ctx, p.db, query, p.group)
+		if err != nil {
 			return time.Time{}, fmt.Errorf("find the oldest inbox row: %w", err)
 		}
 		if text.Valid {
@@ -267,7 +269,7 @@ func (p *pruner) deleteBatch(ctx context.Context, from, until time.Time, most in
 
 // delete runs one statement, and pauses after it.
 func (p *pruner) delete(ctx context.Context, statement string, args ...any) (int64, error) {
-	result, err := p.db.ExecContext(ctx, statement, args...)
+	result, err := execCommitted(ctx, p.db, statement, args...)
 	if err != nil {
 		return 0, fmt.Errorf("delete inbox rows: %w", err)
 	}

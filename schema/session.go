@@ -177,7 +177,10 @@ func (s *session) lockMySQL(ctx context.Context, conn *sql.Conn) error {
 	if got.Int64 != 1 {
 		return fmt.Errorf("another session has been changing the schema of %s for %s: see SHOW PROCESSLIST", database.String, lockWait)
 	}
-	s.commit = func(context.Context) error { return nil }
+	s.commit = func(ctx context.Context) error { // The caller's pool may have autocommit off.
+		_, err := conn.ExecContext(ctx, "COMMIT")
+		return err
+	}
 	s.close = func() {
 		// The context may have ended by now; a lock that is not released ends with the connection.
 		_, _ = conn.ExecContext(context.WithoutCancel(ctx), "SELECT RELEASE_LOCK("+name+")")

@@ -15,8 +15,13 @@ import (
 // Query runs a statement and returns its last column.
 type Query func(ctx context.Context, query string, args ...any) ([]string, error)
 
-// On returns the Query of a database/sql pool.
-func On(db *sql.DB) Query {
+// Querier is a pool or a transaction of database/sql.
+type Querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// On returns the Query of a pool or a transaction.
+func On(db Querier) Query {
 	return func(ctx context.Context, query string, args ...any) (values []string, err error) {
 		rows, err := db.QueryContext(ctx, query, args...)
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	sqldriver "database/sql/driver"
 	"fmt"
+	"maps"
 	"strconv"
 	"sync"
 	"time"
@@ -39,7 +40,12 @@ func open(config *driver.Config) (*sql.DB, error) {
 	return db, nil
 }
 
+// newConnector turns autocommit on in every session, because a server may have it off by default.
 func newConnector(config *driver.Config) (sqldriver.Connector, error) {
+	config = config.Clone()
+	params := map[string]string{"autocommit": "1"}
+	maps.Copy(params, config.Params)
+	config.Params = params
 	connector, err := driver.NewConnector(config)
 	if err != nil {
 		return nil, fmt.Errorf("configure the driver: %w", err)

@@ -159,7 +159,6 @@ func (s *server) configure(c *driver.Config, o relay.StoreOptions, timeout time.
 		"lock_wait_timeout":        strconv.Itoa(max(1, int(timeout.Seconds()))), // else who waits for an ALTER outlives its session
 		"wait_timeout":             strconv.Itoa(int(quietFor.Seconds())),
 		s.isolationVariable():      "'READ-COMMITTED'",
-		"autocommit":               "1",
 		"sql_safe_updates":         "0", // MariaDB takes a mark for an UPDATE without a key
 		// The handshake asks for the same, but init_connect comes after it, and a server may be told not to listen.
 		"character_set_client":  "utf8mb4",

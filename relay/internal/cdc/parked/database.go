@@ -29,7 +29,7 @@ func (t *Table) begin(ctx context.Context) (*sql.Tx, error) {
 	return tx, nil
 }
 
-// within runs f in a transaction. Reads use it too, because autocommit may be off on the server.
+// within runs f in a transaction.
 func (t *Table) within(ctx context.Context, f func(context.Context, *sql.Tx) error) error {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()

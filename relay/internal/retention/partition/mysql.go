@@ -37,7 +37,7 @@ func openMySQL(ctx context.Context, t *Table, name []string) (engine, error) {
 	e.quoted = outbox.MySQL.QuoteIdent(e.schema) + "." + outbox.MySQL.QuoteIdent(e.table)
 	e.mutex = fmt.Sprintf("postrider_partitions_%.16x", sha256.Sum256([]byte(e.quoted)))
 	// wait_timeout frees the table if this process stalls while it holds the lock.
-	settings := "SET SESSION autocommit = 1, time_zone = '+00:00', sql_mode = 'STRICT_ALL_TABLES', lock_wait_timeout = 1, wait_timeout = 3"
+	settings := "SET SESSION time_zone = '+00:00', sql_mode = 'STRICT_ALL_TABLES', lock_wait_timeout = 1, wait_timeout = 3"
 	if !e.mariadb {
 		settings += ", information_schema_stats_expiry = 0"
 	}
