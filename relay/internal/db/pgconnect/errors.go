@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strconv"
@@ -49,7 +50,8 @@ func eachHostError(url string, config *pgx.ConnConfig, err error) error {
 	for _, e := range endpoints(config) {
 		// Each attempt's error starts with its address. The last is the one without TLS, if that was tried too.
 		for _, attempt := range slices.Backward(joined.Unwrap()) {
-			if strings.HasPrefix(attempt.Error(), addressOf(e)+" ") && !errors.Is(attempt, primary.ErrNotPrimary) {
+			if strings.HasPrefix(attempt.Error(), addressOf(e)+" ") && !errors.Is(attempt, primary.ErrNotPrimary) &&
+				(!refusedTLS(attempt) || requiresTLS(config)) {
 				failure := hostError(url, config, addressOf(e), attempt)
 				if setup := relay.AsSetup(failure); setup != nil && errors.Is(attempt, pgconn.ErrStandbyConnection) {
 					setup.Reason = "is a read-only replica"
@@ -80,7 +82,7 @@ func hostError(url string, config *pgx.ConnConfig, host string, err error) error
 		serverRefusal(e, url, config, pg)
 	case isOtherProtocol(err):
 		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "the server is not PostgreSQL", "correct the host and port in database.url"
-	case strings.Contains(err.Error(), "server refused TLS connection"):
+	case refusedTLS(err) && requiresTLS(config):
 		e.Kind, e.Reason = relay.SetupUsage, "the server does not support TLS, which database.url requires"
 		e.Fix = "set ssl = on in the server's postgresql.conf\nor set sslmode=disable in database.url if the network is trusted"
 	case errors.As(err, &unknown), errors.As(err, &name), errors.As(err, &invalid), errors.As(err, &alert):
@@ -90,6 +92,9 @@ func hostError(url string, config *pgx.ConnConfig, host string, err error) error
 		e.Reason, e.Fix = fmt.Sprintf("cannot resolve host %q", dns.Name), "check the host in database.url"
 	case errors.Is(err, context.Canceled):
 		return err
+	case isClosed(err):
+		e.Reason = "closed the connection during the login"
+		e.Fix = "see the log of the server, and of any proxy in front of it\ncheck the host and port in database.url"
 	case isSilent(err):
 		e.Reason = "accepted the connection but sent no PostgreSQL handshake"
 		e.Fix = "check that the host and port in database.url belong to a PostgreSQL server"
@@ -97,6 +102,21 @@ func hostError(url string, config *pgx.ConnConfig, host string, err error) error
 		e.Reason, e.Fix = "is unreachable: "+dialReason(err), "check that the server is running\ncheck the host and port in database.url"
 	}
 	return e
+}
+
+func refusedTLS(err error) bool {
+	return strings.Contains(err.Error(), "server refused TLS connection")
+}
+
+// requiresTLS is false if a connection without TLS is tried too. The cause is then the failure of that one.
+func requiresTLS(config *pgx.ConnConfig) bool {
+	return !slices.ContainsFunc(endpoints(config), func(e *pgconn.FallbackConfig) bool { return e.TLSConfig == nil })
+}
+
+// isClosed recognizes a connection that the server accepted and then closed or reset.
+func isClosed(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || ok && (op.Op == "read" || op.Op == "write") && !op.Timeout()
 }
 
 // isOtherProtocol recognizes a response that is not a PostgreSQL message, such as a MySQL server's greeting.
