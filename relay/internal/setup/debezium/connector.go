@@ -62,7 +62,9 @@ func ReadWorker(r io.Reader) (worker map[string]string, err error) {
 	}
 	if strimziKind.Match(text) {
 		resources, err := parseResources(text)
-		if worker = strimziWorker(resources, ""); err == nil && worker == nil {
+		if worker = strimziWorker(resources, ""); worker == nil && hasTemplate(resources) {
+			err = errTemplate
+		} else if err == nil && worker == nil {
 			err = errors.New("must have exactly one KafkaConnect resource")
 		}
 		return trimmed(worker), err

@@ -269,6 +269,8 @@ func (m *importer) remaining() {
 		switch {
 		case !settingName.MatchString(key): // possibly the rest of a secret that was broken over two lines
 			m.note("connector", "ignored an entry that does not look like a setting")
+		case key == "heartbeat.action.query" && m.settings[key] != "":
+			m.note(key, "this query stops running with the connector; if it deletes old outbox rows, set retention.sent instead")
 		case harmless.MatchString(key), key == "skipped.operations" && !strings.ContainsAny(m.settings[key], "c$"):
 			unneeded = append(unneeded, key)
 		case producer && changesRecords(producerSetting):

@@ -13,6 +13,9 @@ import (
 
 const connectTransforms = "org.apache.kafka.connect.transforms."
 
+// withoutRouter is the next step for an outbox that other transforms turn into events.
+const withoutRouter = "; if it reads an outbox table, map that with postrider config init --from-table TABLE"
+
 var (
 	// wholeValue matches a route.topic.regex whose only group captures the whole column.
 	wholeValue = regexp.MustCompile(`^\^?\((?:\?<(\w+)>)?\.[*+]\)\$?$`)
@@ -41,7 +44,7 @@ func (m *importer) findRouter() (later []string, err error) {
 		}
 	}
 	if m.router == "" {
-		return nil, errors.New("has no EventRouter in its transforms; Postrider relays outbox events, not general row changes")
+		return nil, errors.New("has no EventRouter in its transforms" + withoutRouter)
 	}
 	predicate := m.take(m.router + "predicate")
 	byTable := isClass(m.settings["predicates."+predicate+".type"], connectTransforms+"predicates.TopicNameMatches")

@@ -152,12 +152,21 @@ func parseStrimzi(text []byte, name string) (connector, worker map[string]string
 	switch {
 	case len(names) > 1:
 		return nil, nil, fmt.Errorf("has several outbox connectors, so choose one with --connector-name: %.100q", names[:min(len(names), 20)])
+	case connector == nil && hasTemplate(resources):
+		return nil, nil, errTemplate
 	case connector == nil && name != "":
 		return nil, nil, errors.New("has no KafkaConnector with the name in --connector-name")
 	case connector == nil:
-		return nil, nil, errors.New("has no KafkaConnector with an EventRouter in its transforms")
+		return nil, nil, errors.New("has no KafkaConnector with an EventRouter in its transforms" + withoutRouter)
 	}
 	return connector, worker, err
+}
+
+// errTemplate is for a file whose parameters look like the variables of Connect, and may have no values yet.
+var errTemplate = errors.New("is an OpenShift Template; render it first with oc process --local -o yaml -f FILE")
+
+func hasTemplate(resources []resource) bool {
+	return slices.ContainsFunc(resources, func(r resource) bool { return r.get("kind") == "Template" })
 }
 
 func hasRouter(settings map[string]string) bool {
