@@ -98,7 +98,7 @@ type RetryTopic struct {
 // CreateTopics describes the dead-letter and retry topics that the consumer creates.
 type CreateTopics struct {
 	Partitions        int32 // 0 or -1 is the brokers' default
-	ReplicationFactor int16 // 0 or -1 is the brokers' default
+	ReplicationFactor int16 // 0 or -1 is the brokers' default, but at least 3 if there are three brokers
 }
 
 // Options describe a consumer. Group, Topics, Kafka, DB, Dialect and one of the three handlers are required.

@@ -3,33 +3,42 @@ package copytopic
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/internal/owntopic"
 )
 
 // MaxBytes is the largest batch that fits a broker's default request limit of 100 MiB.
 const MaxBytes = 100<<20 - 4096
 
 // Create creates a topic with as large a max.message.bytes as the cluster allows. The source topic's limit would
-// not do: a copy has more headers, may compress worse, and that limit can be raised later. Partitions and
-// replication may be -1 for the broker's defaults. A broker's refusal wraps its kerr error.
-func Create(ctx context.Context, client kmsg.Requestor, name string, partitions int32, replication int16) (err error) {
+// not do: a copy has more headers, may compress worse, and that limit can be raised later. Partitions may be -1
+// for the broker's default, and replication for owntopic's. A broker's refusal wraps its kerr error.
+func Create(ctx context.Context, client kmsg.Requestor, name string, partitions int32, replication int16) error {
+	return owntopic.Create(ctx, client, name, replication, func(r owntopic.Replication) error {
+		return createLargest(ctx, client, name, partitions, r)
+	})
+}
+
+func createLargest(ctx context.Context, client kmsg.Requestor, name string, partitions int32, r owntopic.Replication) (err error) {
 	// A cluster policy may cap the setting, and no request reveals the cap. 0 leaves it to the broker.
 	for _, limit := range []int{MaxBytes, 20 << 20, 8 << 20, 2 << 20, 0} {
 		topic := kmsg.NewCreateTopicsRequestTopic()
-		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, partitions, replication
+		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, partitions, r.Factor
 		// Compaction would keep only the last copy of each key.
 		topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "cleanup.policy", Value: kmsg.StringPtr("delete")}}
+		for key, value := range r.Configs {
+			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+		}
 		if limit > 0 {
 			topic.Configs = append(topic.Configs,
 				kmsg.CreateTopicsRequestTopicConfig{Name: "max.message.bytes", Value: kmsg.StringPtr(strconv.Itoa(limit))})
 		}
-		err = create(ctx, client, topic)
-		if !errors.Is(err, kerr.PolicyViolation) && !errors.Is(err, kerr.InvalidConfig) && !errors.Is(err, kerr.InvalidRequest) {
+		if err = create(ctx, client, topic); !owntopic.RefusesSettings(err) {
 			break
 		}
 	}

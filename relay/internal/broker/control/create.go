@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/owntopic"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
@@ -60,19 +61,9 @@ func (t *Topic) awaitBrokers(ctx context.Context) {
 	}
 }
 
-// create creates the compacted topic. Small segments are compacted sooner, but managed clusters may forbid them, and
-// nothing depends on them.
+// create creates the compacted topic.
 func (t *Topic) create(ctx context.Context, replication int16) error {
-	try := func(settings map[string]*string) (kadm.CreateTopicResponse, error) {
-		settings["cleanup.policy"] = new("compact")
-		results, err := t.Conn.Admin().CreateTopics(ctx, t.Lanes, cmp.Or(replication, -1), settings, t.Name)
-		return results[t.Name], err
-	}
-	result, err := try(map[string]*string{"segment.bytes": new("16777216"), "segment.ms": new("3600000")})
-	if violatesPolicy(result.Err) {
-		t.Conn.Log.Info("control topic settings rejected; retrying with only cleanup.policy=compact", "topic", t.Name, "error", topics.CreationError(result).Error())
-		result, err = try(map[string]*string{})
-	}
+	result, err := t.request(ctx, t.Conn.Admin().CreateTopics, replication)
 	if err != nil {
 		return fmt.Errorf("create the control topic: %w", err)
 	}
@@ -82,11 +73,37 @@ func (t *Topic) create(ctx context.Context, replication int16) error {
 	return t.creationError(result)
 }
 
+// creator is kadm's CreateTopics or ValidateCreateTopics.
+type creator func(context.Context, int32, int16, map[string]*string, ...string) (kadm.CreateTopicResponses, error)
+
+// request returns the answer to the last settings that it has tried. Small segments are compacted sooner, but managed
+// clusters may forbid them, and nothing depends on them.
+func (t *Topic) request(ctx context.Context, send creator, replication int16) (result kadm.CreateTopicResponse, _ error) {
+	err := owntopic.Create(ctx, t.Conn.Client(), t.Name, replication, func(r owntopic.Replication) error {
+		for _, settings := range []map[string]*string{{"segment.bytes": new("16777216"), "segment.ms": new("3600000")}, {}} {
+			settings["cleanup.policy"] = new("compact")
+			for key, value := range r.Configs {
+				settings[key] = &value
+			}
+			results, err := send(ctx, t.Lanes, r.Factor, settings, t.Name)
+			if result = results[t.Name]; err != nil || !owntopic.RefusesSettings(result.Err) {
+				return cmp.Or(err, result.Err)
+			}
+			t.Conn.Log.Info("control topic settings rejected", "topic", t.Name, "error", topics.CreationError(result).Error())
+		}
+		return result.Err
+	})
+	if result.Err != nil {
+		return result, nil
+	}
+	return result, err
+}
+
 // creationError returns nil unless an operator must act.
 func (t *Topic) creationError(result kadm.CreateTopicResponse) error {
 	switch err := topics.CreationError(result); {
 	case err == nil, errors.Is(err, kerr.TopicAlreadyExists), kerr.IsRetriable(err):
-	case violatesPolicy(err):
+	case owntopic.RefusesSettings(err):
 		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "topic " + t.Name, Reason: "cannot be created: " + err.Error(), Err: err,
 			Fix: fmt.Sprintf("create it with %d partitions and cleanup.policy=compact\n"+
 				"or adapt outbox.name, relay.lanes or relay.create_topics.replication_factor to the cluster's policy", t.Lanes)}
@@ -94,10 +111,6 @@ func (t *Topic) creationError(result kadm.CreateTopicResponse) error {
 		return t.Explain(err)
 	}
 	return nil
-}
-
-func violatesPolicy(err error) bool {
-	return errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest)
 }
 
 // Resize changes the topic from so many partitions to one for each lane, and calls then with their end offsets. Kafka
@@ -111,7 +124,9 @@ func (t *Topic) Resize(ctx context.Context, from int32, then func(ends map[int32
 			return err
 		}
 		if replication == 0 && len(partitions) > 0 {
-			replication = int16(len(partitions[0].Replicas))
+			if kept := len(partitions[0].Replicas); kept >= owntopic.Replicas || len(t.Conn.Client().DiscoveredBrokers()) < owntopic.Replicas {
+				replication = int16(kept)
+			}
 		}
 		if _, err := t.Conn.Admin().DeleteTopic(ctx, t.Name); err != nil {
 			return t.changeFailed(ctx, kmsg.DeleteTopics, "Delete", "delete it", err)

@@ -44,12 +44,11 @@ func (t *Topic) inspect(ctx context.Context) (kadm.TopicDetail, error) {
 }
 
 func (t *Topic) checkCreation(ctx context.Context) error {
-	settings := map[string]*string{"cleanup.policy": new("compact")}
-	results, err := t.Conn.Admin().ValidateCreateTopics(ctx, t.Lanes, cmp.Or(t.Replication, -1), settings, t.Name)
+	result, err := t.request(ctx, t.Conn.Admin().ValidateCreateTopics, t.Replication)
 	if err != nil {
 		return fmt.Errorf("check that the control topic can be created: %w", err)
 	}
-	return t.creationError(results[t.Name])
+	return t.creationError(result)
 }
 
 // CheckGroup fails if this client may not join the group.

@@ -7,13 +7,16 @@ from concurrent.futures import Future
 from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, ConfigResource
 from confluent_kafka.cimpl import NewTopic
 
 from ._errors import ConsumerError
 from ._settings import DEAD_LETTER_BYTES, KAFKA_TIMEOUT
 
 log = logging.getLogger("postrider")
+
+REPLICAS = 3
+IN_SYNC = 2
 
 
 class Topics:
@@ -39,12 +42,40 @@ class Topics:
         # Compaction would keep only a key's last dead letter. A managed cluster may refuse a large size.
         kept = {"cleanup.policy": "delete"}
         configs = [*({**kept, "max.message.bytes": str(size)} for size in (DEAD_LETTER_BYTES, 2 << 20)), kept]
+        replications = self._replications() if set(missing) & set(copies) else []
         for topic in missing:
-            choices = [NewTopic(topic, partitions, config=c) for c in configs] if topic in copies else [NewTopic(topic)]
-            self._create_first_allowed(choices)
+            choices = [NewTopic(topic, partitions, n, config=c | more) for n, more in replications for c in configs]
+            self._create_first_allowed(choices if topic in copies else [NewTopic(topic)])
+
+    def _replications(self) -> list[tuple[int, dict[str, str]]]:
+        """Three replicas, two of them in sync, where three brokers have lower defaults; then the defaults."""
+        plain: tuple[int, dict[str, str]] = (-1, {})
+        try:
+            brokers = self._await(self._admin.describe_cluster(request_timeout=KAFKA_TIMEOUT)).nodes
+        except KafkaException as error:
+            raise ConsumerError(f"cannot count the brokers: {error.args[0].str()}") from error
+        if len(brokers) < REPLICAS:
+            return [plain]
+        broker = ConfigResource(ConfigResource.Type.BROKER, str(brokers[0].id))
+        try:
+            entries = self._await(self._admin.describe_configs([broker], request_timeout=KAFKA_TIMEOUT)[broker])
+        except KafkaException:  # What the cluster does not tell counts as low.
+            entries = {}
+        factor, in_sync = (
+            int(entries[name].value or 0) if name in entries else 0
+            for name in ("default.replication.factor", "min.insync.replicas")
+        )
+        more = {"min.insync.replicas": str(IN_SYNC)} if in_sync < IN_SYNC else {}
+        durable = (REPLICAS if factor < REPLICAS else -1, more)
+        return [plain] if durable == plain else [durable, plain]
 
     def _create_first_allowed(self, choices: Sequence[NewTopic]) -> None:
-        refused_config = (KafkaError.POLICY_VIOLATION, KafkaError.INVALID_CONFIG, KafkaError.INVALID_REQUEST)
+        refused_config = (
+            KafkaError.POLICY_VIOLATION,
+            KafkaError.INVALID_CONFIG,
+            KafkaError.INVALID_REQUEST,
+            KafkaError.INVALID_REPLICATION_FACTOR,
+        )
         for choice in choices:
             try:
                 self._await(self._admin.create_topics([choice], request_timeout=KAFKA_TIMEOUT)[choice.topic])

@@ -1,6 +1,8 @@
 package io.github.postrider.spring;
 
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -10,8 +12,11 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.ConfigEntry;
+import org.apache.kafka.clients.admin.CreateTopicsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.common.errors.InvalidConfigurationException;
+import org.apache.kafka.common.errors.InvalidReplicationFactorException;
 import org.apache.kafka.common.errors.InvalidRequestException;
 import org.apache.kafka.common.errors.PolicyViolationException;
 import org.apache.kafka.common.errors.TopicExistsException;
@@ -27,14 +32,21 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
             Map.of("cleanup.policy", "delete", "max.message.bytes", "16777216"),
             Map.of("cleanup.policy", "delete", "max.message.bytes", "2097152"),
             Map.of("cleanup.policy", "delete"));
+    private static final short REPLICAS = 3;
+    private static final int IN_SYNC = 2;
+    private static final String MIN_IN_SYNC = "min.insync.replicas";
+
+    private record Replication(Optional<Short> factor, Map<String, String> configs) {
+        static final Replication DEFAULT = new Replication(Optional.empty(), Map.of());
+    }
 
     void createMissing(PostriderProperties properties) throws ExecutionException, InterruptedException {
         // Replaying requires both topics to have the same number of partitions.
-        int count = ensure(properties.deadTopic(), partitions(properties.replayTopic()), DEAD_LETTER_CONFIGS);
-        ensure(properties.replayTopic(), Optional.of(count), DEAD_LETTER_CONFIGS);
+        int count = ensureOwn(properties.deadTopic(), partitions(properties.replayTopic()));
+        ensureOwn(properties.replayTopic(), Optional.of(count));
         for (String topic : properties.topics()) {
             if (properties.createTopics()) {
-                ensure(topic, Optional.empty(), List.of(Map.of()));
+                ensure(List.of(new NewTopic(topic, Optional.empty(), Optional.empty())));
             } else if (partitions(topic).isEmpty()) {
                 log.warn("the topic {} does not exist, so the consumer waits for it; check postrider.topics", topic);
             }
@@ -42,16 +54,53 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
     }
 
     /** Returns the topic's number of partitions. */
-    private int ensure(String name, Optional<Integer> count, List<Map<String, String>> configs)
-            throws ExecutionException, InterruptedException {
+    private int ensureOwn(String name, Optional<Integer> count) throws ExecutionException, InterruptedException {
+        Optional<Integer> found = partitions(name);
+        if (found.isPresent()) {
+            return found.get();
+        }
+        var choices = new ArrayList<NewTopic>();
+        for (Replication replication : replications(name)) {
+            for (Map<String, String> size : DEAD_LETTER_CONFIGS) {
+                var configs = new HashMap<>(size);
+                configs.putAll(replication.configs());
+                choices.add(new NewTopic(name, count, replication.factor()).configs(configs));
+            }
+        }
+        return ensure(choices);
+    }
+
+    /** Three replicas, two of them in sync, where three brokers have lower defaults; then the defaults. */
+    private List<Replication> replications(String name) throws ExecutionException, InterruptedException {
+        if (await(admin.describeCluster().nodes()).size() < REPLICAS) {
+            return List.of(Replication.DEFAULT);
+        }
+        int factor = 0;
+        int inSync = 0;
+        try { // Asking what a topic would get needs no ACL on the cluster.
+            var answer = admin.createTopics(List.of(new NewTopic(name, Optional.of(1), Optional.empty())),
+                    new CreateTopicsOptions().validateOnly(true));
+            factor = await(answer.replicationFactor(name));
+            ConfigEntry entry = await(answer.config(name)).get(MIN_IN_SYNC);
+            inSync = entry == null || entry.value() == null ? 0 : Integer.parseInt(entry.value());
+        } catch (ExecutionException e) {
+            log.debug("the cluster does not tell its defaults for {}, so they count as low", name, e);
+        }
+        var durable = new Replication(factor < REPLICAS ? Optional.of(REPLICAS) : Optional.empty(),
+                inSync < IN_SYNC ? Map.of(MIN_IN_SYNC, String.valueOf(IN_SYNC)) : Map.of());
+        return durable.equals(Replication.DEFAULT) ? List.of(durable) : List.of(durable, Replication.DEFAULT);
+    }
+
+    /** Creates a missing topic in the first form that the cluster allows, and returns its number of partitions. */
+    private int ensure(List<NewTopic> choices) throws ExecutionException, InterruptedException {
+        String name = choices.get(0).name();
         Optional<Integer> found = partitions(name);
         int choice = 0;
         while (found.isEmpty()) {
             try {
-                var topic = new NewTopic(name, count, Optional.empty()).configs(configs.get(choice));
-                await(admin.createTopics(List.of(topic)).all());
+                await(admin.createTopics(List.of(choices.get(choice))).all());
             } catch (ExecutionException e) {
-                if (refusesConfig(e.getCause()) && choice + 1 < configs.size()) {
+                if (refusesConfig(e.getCause()) && choice + 1 < choices.size()) {
                     choice++;
                 } else if (!(e.getCause() instanceof TopicExistsException)) {
                     throw e;
@@ -67,6 +116,7 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
     /** In newer clients, a missing ACL is an InvalidConfigurationException too, which no smaller size would cure. */
     private static boolean refusesConfig(Throwable error) {
         return error instanceof PolicyViolationException || error instanceof InvalidRequestException
+                || error instanceof InvalidReplicationFactorException
                 || error.getClass() == InvalidConfigurationException.class;
     }
 
