@@ -31,8 +31,8 @@ func verifyCommand(c *cli) *cobra.Command {
 		Short: "Compare sent events with their Kafka records",
 		Long: "Compare SENT rows with the committed records in Kafka, and list missing, duplicated, altered and\n" +
 			"out-of-order events. Expired and compacted records are not findings. Exits with 3 if there are findings.\n" +
-			"Rows that another producer may have published are listed as unidentified, and are not repaired.\n" +
-			"One that is newer than the first record of the table's rows may be lost, and also makes the exit code 3.\n\n" +
+			"Rows that another producer may have published are listed as unidentified. They may be lost, so they also make the\n" +
+			"exit code 3, but are not repaired. An empty range fails if created_at has no zone and outbox.time_zone is unset.\n\n" +
 			"--repair publishes the missing events again, after any newer events of their keys. After replacing another producer\n" +
 			"or changing Kafka clusters, pass the cutover as --since, or older events can look missing and be repeated.\n" +
 			"So can those from before a route changed, if the table has no kafka_offset column.",
@@ -166,8 +166,11 @@ func drawReport(t *table, r *verify.Report) {
 		summary += fmt.Sprintf(", %d %s", kind.total, kind.name)
 		drawFindings(t, kind.name, kind.total, kind.list)
 	}
+	if r.Unidentified > 0 {
+		summary += fmt.Sprintf(", %d unidentified", r.Unidentified)
+	}
 	t.row(summary)
-	t.row(fmt.Sprintf("not findings: %d unsent, %d expired, %d compacted, %d replayed, %d unidentified", r.Unsent, r.Expired, r.Compacted, r.Replayed, r.Unidentified))
+	t.row(fmt.Sprintf("not findings: %d unsent, %d expired, %d compacted, %d replayed", r.Unsent, r.Expired, r.Compacted, r.Replayed))
 	for _, note := range r.Notes {
 		t.row(note)
 	}

@@ -9,8 +9,8 @@ import (
 const (
 	unidentifiedNote = "unidentified events may have been published by another producer, so --repair leaves them; " +
 		"to send one that consumers lack, run postrider events replay EVENT_ID"
-	suspectNote = "some unidentified events are newer than the first record of this table's rows, so they may be lost, and the check fails; " +
-		"if you went back to the previous producer for a while, pass the time of the last cutover as --since"
+	cutoverNote = "unidentified events cannot be shown to be in Kafka, so the check fails; " +
+		"if another producer has published from this table, pass the time of the last cutover as --since"
 	noReceiptNote = "some missing events have no receipt; if they were sent to another topic or cluster before a cutover, pass its time as --since"
 )
 
@@ -35,53 +35,13 @@ func (m *matcher) addUnmatched(record *entry) error {
 	return nil
 }
 
-// firstRecord is where the history of this table's records begins, in any topic. Zero values mean that it has none.
-type firstRecord struct {
-	time int64 // in milliseconds
-	seq  int64 // of the first checked row that has a record
-}
-
-// add takes a record that has the id of a row. A replay does not count, because it can carry the timestamp of a row from
-// before the cutover. So can any record under record.timestamp, which therefore counts from when its row was marked.
-func (f *firstRecord) add(record, row *entry, stamped bool) {
-	if record.Replay {
-		return
-	}
-	at := record.Time
-	if stamped && row.SentKnown {
-		at = row.Sent
-	}
-	if at > 0 && (f.time == 0 || at < f.time) {
-		f.time = at
-	}
-	if !row.Neighbor && (f.seq == 0 || row.Seq < f.seq) {
-		f.seq = row.Seq
-	}
-}
-
-// afterFirstRecord reports whether a row was created after the first record. If it has no time, only its place can tell.
-func (m *matcher) afterFirstRecord(row *entry) bool {
-	if row.Written == 0 {
-		return !m.unordered && m.first.seq != 0 && row.Seq > m.first.seq
-	}
-	return m.first.time != 0 && row.Written > m.first.time
-}
-
-// reportUnidentified lists the rows that fail the check apart, so that a long history cannot crowd them out.
 func (m *matcher) reportUnidentified(row *entry, why string) {
-	if m.afterFirstRecord(row) {
-		m.report(&m.suspects, &m.Unidentified, row, why+"; it is newer than the table's first record")
-	} else {
-		m.report(&m.UnidentifiedEvents, &m.Unidentified, row, why)
-	}
+	m.report(&m.UnidentifiedEvents, &m.Unidentified, row, why)
 }
 
 func (m *matcher) noteUnidentified() {
-	if m.suspect {
-		m.Notes = append(m.Notes, suspectNote)
-	}
 	if m.Unidentified > 0 {
-		m.Notes = append(m.Notes, unidentifiedNote)
+		m.Notes = append(m.Notes, cutoverNote, unidentifiedNote)
 	}
 }
 

@@ -70,7 +70,6 @@ type entry struct {
 	ExpiredEarly bool
 
 	Created       int64 // a row's Time before an earlier sent_at replaces it
-	Written       int64 // a row's created_at, or else the time of its sending, or else zero
 	Profile       uint8 // a bit for each of profileHeaders
 	Transactional bool
 	Unprefixed    bool // of a record: outbox.event_id_prefix was added to its ID; of a row: it has such a record
@@ -143,10 +142,7 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 		e.Stamp = max(1, record.Timestamp.UnixMilli())
 	}
 	e.Sent, e.SentKnown = c.sentAt(row)
-	e.Created, e.Written = e.Time, max(0, row.CreatedAt.UnixMilli())
-	if e.Written == 0 && e.SentKnown {
-		e.Written = max(0, e.Sent)
-	}
+	e.Created = e.Time
 	if row.Receipt != nil && row.Receipt.Offset >= 0 {
 		e.At.Partition, e.At.Offset = row.Receipt.Partition, row.Receipt.Offset
 	}

@@ -82,53 +82,29 @@ func eachMatch(t *testing.T, compact bool, entries []entry, check func(*matcher)
 	}
 }
 
-func TestUnidentifiedRowFailsTheCheckOnlyIfItIsNewerThanTheTablesFirstRecord(t *testing.T) {
+func TestEveryUnidentifiedRowFailsTheCheck(t *testing.T) {
 	row := func(seq, at int64) entry {
-		return entry{IsRow: true, Seq: seq, ID: fmt.Sprint("p-", seq), Time: start + at, Written: start + at, Sum: digest{Key: uint64(seq), Value: 1}}
+		return entry{IsRow: true, Seq: seq, ID: fmt.Sprint("p-", seq), Time: start + at, Sum: digest{Key: uint64(seq), Value: 1}}
 	}
 	record := func(seq, at int64) entry {
 		return entry{ID: fmt.Sprint("p-", seq), Time: start + at, Sum: digest{Key: uint64(seq), Value: 1}, Profile: relayHeaders}
 	}
-	undated := func(e entry) entry { e.Time, e.Written = 0, 0; return e }
-	elsewhere := func(e entry) entry { e.At.Topic = "u"; return e }
-	replay := func(e entry) entry { e.Replay = true; return e }
 	withoutID := func(e entry) entry { e.ID = ""; return e }
 	test := entry{Time: start + 9*hour, Sum: digest{Key: 99, Value: 99}}
-	for name, c := range map[string]struct {
-		entries []entry
-		fails   bool
-	}{
-		"between two records":           {[]entry{row(1, 0), record(1, 0), row(2, hour), row(3, 2*hour), record(3, 2*hour), test}, true},
-		"after the last record":         {[]entry{row(1, 0), record(1, 0), row(2, 1), test}, true},
-		"after one in another topic":    {[]entry{elsewhere(row(1, 0)), elsewhere(record(1, 0)), row(2, hour), test}, true},
-		"its key has a record":          {[]entry{row(1, 0), record(1, 0), row(2, hour), withoutID(record(2, hour))}, true},
-		"a replay beside the original":  {[]entry{row(1, 0), record(1, 0), replay(record(1, 2*hour)), row(2, hour), test}, true},
-		"no times, after a record":      {[]entry{undated(row(1, 0)), record(1, 0), undated(row(2, 0)), test}, true},
-		"no times, before every record": {[]entry{undated(row(1, 0)), undated(row(2, 0)), record(2, 0), test}, false},
-		"before the cutover":            {[]entry{row(1, 0), test, row(2, hour), record(2, hour)}, false},
-		"an older row waited for it":    {[]entry{row(1, 0), row(2, hour), record(1, 2*hour), test}, false},
-		"no record at all":              {[]entry{row(1, 0), test}, false},
-		"only a replay":                 {[]entry{row(1, 0), replay(record(1, 0)), row(2, hour), test}, false},
-		"only another outbox's record":  {[]entry{record(7, 0), row(2, hour), test}, false},
-		"published without an event id": {[]entry{row(1, 0), record(1, 0), withoutID(row(2, hour)), withoutID(record(2, hour))}, false},
+	for name, entries := range map[string][]entry{
+		"between two records":           {row(1, 0), record(1, 0), row(2, hour), row(3, 2*hour), record(3, 2*hour), test},
+		"before the first record":       {row(1, 0), test, row(2, hour), record(2, hour)},
+		"no record at all":              {row(1, 0), test},
+		"its key has a record":          {row(1, 0), record(1, 0), row(2, hour), withoutID(record(2, hour))},
+		"published without an event id": {row(1, 0), record(1, 0), withoutID(row(2, hour)), withoutID(record(2, hour))},
 	} {
 		t.Run(name, func(t *testing.T) {
-			eachMatch(t, false, c.entries, func(m *matcher) {
+			eachMatch(t, false, entries, func(m *matcher) {
 				require.Zero(t, m.Totals)
 				require.Len(t, m.UnidentifiedEvents, 1)
-				require.Equal(t, c.fails, m.Failed())
+				require.True(t, m.Failed())
 			})
 		})
 	}
-	t.Run("a long history does not hide it", func(t *testing.T) {
-		entries := []entry{row(100, hour), record(100, hour), row(101, 2*hour), test}
-		for seq := range int64(50) {
-			entries = append(entries, row(seq+1, 0))
-		}
-		eachMatch(t, false, entries, func(m *matcher) {
-			require.EqualValues(t, 51, m.Unidentified)
-			require.Len(t, m.UnidentifiedEvents, 5)
-			require.Equal(t, "p-101", m.UnidentifiedEvents[4].EventID)
-		})
-	})
+	eachMatch(t, false, []entry{row(1, 0), record(1, 0), test}, func(m *matcher) { require.False(t, m.Failed()) })
 }

@@ -21,9 +21,6 @@ type matcher struct {
 	overtaken int64                 // rows with a short delay that a later row of their key preceded
 	prefix    string                // outbox.event_id_prefix
 	producers map[string]*producers // by topic
-	first     firstRecord
-	stamped   bool      // record.timestamp is set
-	suspects  []Finding // unidentified rows that were created after the first record
 
 	byID, byKey, byClue sorter
 }
@@ -78,15 +75,14 @@ func (m *matcher) add(e *entry) error {
 }
 
 // addNeighbor takes the id of any row of the table. Its Seq sorts it before the records.
-func (m *matcher) addNeighbor(topic, id string, sent int64, sentKnown bool) error {
-	return m.byID.add(&entry{Group: groupOf(topic, id), ID: id, Seq: math.MaxInt64, Neighbor: true, Sent: sent, SentKnown: sentKnown})
+func (m *matcher) addNeighbor(topic, id string) error {
+	return m.byID.add(&entry{Group: groupOf(topic, id), ID: id, Seq: math.MaxInt64, Neighbor: true})
 }
 
 // addUnchecked takes a record whose row is not among the checked ones. It can still supersede others.
 func (m *matcher) addUnchecked(record, neighbor *entry) error {
 	if record.Group == neighbor.Group && record.ID == neighbor.ID {
 		m.producersOf(record).addOwn(record)
-		m.first.add(record, neighbor, m.stamped)
 	} else if err := m.addUnmatched(record); err != nil {
 		return err
 	}
@@ -155,8 +151,6 @@ func (m *matcher) finish(ctx context.Context) error {
 		return err
 	}
 	err = m.reportAbsent(ctx)
-	m.suspect, m.UnidentifiedEvents = len(m.suspects) > 0, slices.Insert(m.UnidentifiedEvents, 0, m.suspects...)
-	m.UnidentifiedEvents = m.UnidentifiedEvents[:min(len(m.UnidentifiedEvents), m.limit)]
 	for _, list := range [][]Finding{m.Missing, m.UnidentifiedEvents} {
 		slices.SortFunc(list, func(a, b Finding) int { return cmp.Compare(a.seq, b.seq) })
 	}
@@ -206,7 +200,7 @@ func (m *matcher) compare(row *entry, records []*entry) {
 	p.checkClock(row, records[0].Time)
 	originals := 0
 	for _, r := range records {
-		if m.first.add(r, row, m.stamped); !r.Replay {
+		if !r.Replay {
 			originals++
 		}
 	}
@@ -284,8 +278,6 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 		}
 	case superseded:
 		m.Compacted++
-	case k.sentWithoutID(e) && e.ID == "": // The relay publishes such rows itself, so they would fail every check.
-		m.report(&m.UnidentifiedEvents, &m.Unidentified, e, keyWithoutID)
 	case k.sentWithoutID(e):
 		m.reportUnidentified(e, keyWithoutID)
 	default:

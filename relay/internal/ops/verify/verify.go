@@ -68,11 +68,11 @@ type Report struct {
 	// UnidentifiedEvents lists rows that another producer may have published. They are never repaired.
 	UnidentifiedEvents []Finding `json:"unidentified_events"`
 
-	suspect bool
+	rangeUnknown bool // No row is in the range, which may have been looked for in the wrong time zone.
 }
 
-// Failed reports whether there is a finding, or an unidentified row that was created after the table's first record.
-func (r *Report) Failed() bool { return r.Totals != (Totals{}) || r.suspect }
+// Failed reports whether there is a finding, or the check could not show that the events are in Kafka.
+func (r *Report) Failed() bool { return r.Totals != (Totals{}) || r.Unidentified > 0 || r.rangeUnknown }
 
 // scope says what one pass reads.
 type scope struct {
@@ -103,7 +103,7 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 		x.margin = zoneSkew
 		report, err = c.pass(ctx, table, x, o.Limit)
 	}
-	// The records of unchecked rows can pass for another producer's, and the first record may be among them. Reading those rows
+	// The records of unchecked rows can pass for another producer's. Reading those rows
 	// loads the database, so it waits until it can change the result.
 	if err == nil && report.Unidentified > 0 && (!since.IsZero() || !until.IsZero() || report.Unsent > 0) {
 		x.neighbors = true
@@ -116,7 +116,7 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit int) (Report, error) {
 	m := newMatcher(c.topics, limit, runEntries)
 	defer m.close()
-	m.differ, m.prefix, m.stamped = c.differences, c.cfg.Outbox.EventIDPrefix, c.cfg.Record.Timestamp != ""
+	m.differ, m.prefix = c.differences, c.cfg.Outbox.EventIDPrefix
 	rows, err := table.Table(ctx)
 	switch {
 	case err != nil:
@@ -159,9 +159,11 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 	if err != nil {
 		return Report{}, err
 	}
-	// A service that writes in a zone west of ours makes new rows look old, so a check of nothing would pass.
-	if m.Checked+m.Unsent == 0 && !x.since.IsZero() && !c.cfg.Table().Own {
-		m.Notes = append(m.Notes, "no row was created in this range; if you expected some, the service may write its times in another zone than outbox.time_zone")
+	// A service that writes in another zone than the session's moves its rows out of the range.
+	if bounded := !x.since.IsZero() || !x.until.IsZero(); bounded && m.Checked+m.Unsent == 0 && !c.cfg.Table().Own && c.cfg.Table().TimeZone == "" {
+		m.rangeUnknown = true
+		m.Notes = append(m.Notes, "no row was found in this range, but the table's times have no zone, so the check fails; "+
+			"set outbox.time_zone to the zone in which the service writes them")
 	}
 	for t, first := range earliest {
 		if !t.exists() {
@@ -197,8 +199,7 @@ func (c *Checker) readNeighbors(ctx context.Context, table store.Outbox, x scope
 	}
 	return table.Scan(ctx, since, time.Time{}, func(row *relay.EventRow) error {
 		if to, failure := c.destination(row); failure == nil && row.ID != "" && c.topics[to.Topic] != nil {
-			sent, known := c.sentAt(row)
-			return m.addNeighbor(to.Topic, row.ID, sent, known && row.State == relay.StateSent)
+			return m.addNeighbor(to.Topic, row.ID)
 		}
 		return nil
 	})

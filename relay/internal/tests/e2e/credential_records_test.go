@@ -74,5 +74,5 @@ func TestCredentialHeaders_LeaveNeitherByTheDeadLetterTopicNorByItsReplay(t *tes
 func TestCredentialHeaders_AreAllowedOnlyByName(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onSQLite)
-	require.Contains(t, r.refusal(2, "config", "validate", `--set=record.headers.allow=["*"]`), "list each header by its whole name")
+	require.Contains(t, r.refusal(3, "config", "validate", `--set=record.headers.allow=["*"]`), "list each header by its whole name")
 }

@@ -100,11 +100,11 @@ func TestRepair_TellsALossFromAnotherProducersWork(t *testing.T) {
 	for name, run := range map[string]func(*testing.T, *adopted){
 		"ranges and a replay": func(t *testing.T, a *adopted) {
 			a.send(a.write("1", 3*time.Hour, true), a.write("2", time.Hour, true))
-			require.Regexp(t, `(?s)unidentified +1 .* 1 unidentified.*events replay`, a.ok("verify", "--repair", "--yes", "--until=2h"))
-			require.Regexp(t, `(?s)unidentified +2 .* 1 unidentified`, a.ok("verify", "--repair", "--yes", "--since=2h"))
+			require.Regexp(t, `(?s)unidentified +1 .* 1 unidentified.*events replay`, a.refusal(3, "verify", "--repair", "--yes", "--until=2h"))
+			require.Regexp(t, `(?s)unidentified +2 .* 1 unidentified`, a.refusal(3, "verify", "--repair", "--yes", "--since=2h"))
 			a.ok("events", "replay", "1")
 			a.ok("run", "--until-drained")
-			require.EqualValues(t, 1, a.verifyReport(0).Unidentified)
+			require.EqualValues(t, 1, a.verifyReport(3).Unidentified)
 		},
 		"back and forward again": func(_ *testing.T, a *adopted) {
 			a.write("1", time.Hour, false)
@@ -124,7 +124,7 @@ func TestRepair_TellsALossFromAnotherProducersWork(t *testing.T) {
 			record := a.write("1", time.Hour, true)
 			record.Value = []byte("wrapped")
 			a.send(record)
-			require.Contains(t, a.ok("verify", "--repair", "--yes"), "outbox.time_zone")
+			require.Contains(t, a.refusal(3, "verify", "--repair", "--yes"), "outbox.time_zone")
 			require.Equal(t, "unknown", a.traceOf("1").Record.State)
 		},
 		"deleted from another partition": func(t *testing.T, a *adopted) {
@@ -132,7 +132,7 @@ func TestRepair_TellsALossFromAnotherProducersWork(t *testing.T) {
 				a.send(a.write(fmt.Sprint(i), time.Hour, true))
 			}
 			a.expire(a.name, 6)
-			require.Positive(t, a.verifyReport(0, "--repair", "--yes").Unidentified)
+			require.Positive(t, a.verifyReport(3, "--repair", "--yes").Unidentified)
 		},
 		"receipts": func(_ *testing.T, a *adopted) {
 			a.write("1", time.Hour, true)
@@ -198,10 +198,10 @@ func TestVerify_SuggestsTheTimeZoneIfSinceSelectsNoRow(t *testing.T) {
 	a.zone = -5 * time.Hour
 	a.write("1", 0, false)
 	a.ok("run", "--until-drained")
-	require.Regexp(t, `(?s)^0 checked.*outbox.time_zone`, a.ok("verify", "--since", "1h"))
+	require.Regexp(t, `(?s)^0 checked.*outbox.time_zone`, a.refusal(3, "verify", "--since", "1h"))
 
 	a.set("outbox.time_zone", "America/Panama")
-	report := a.ok("verify", "--since", "1h")
+	report := a.refusal(3, "verify", "--since", "1h")
 	require.Contains(t, report, "1 checked")
 	require.NotContains(t, report, "time_zone")
 }

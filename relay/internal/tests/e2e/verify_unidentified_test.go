@@ -58,7 +58,7 @@ func TestVerify_ATestMessageDoesNotHideALoss(t *testing.T) {
 			require.Len(t, report.UnidentifiedEvents, 1, flags)
 			require.Equal(t, "e2", report.UnidentifiedEvents[0].EventID, flags)
 		}
-		require.Regexp(t, `(?s)unidentified +e2 .*newer than.*cutover as --since`, r.refusal(3, "verify", "--all-outboxes"))
+		require.Regexp(t, `(?s)unidentified +e2 .*cutover as --since`, r.refusal(3, "verify", "--all-outboxes"))
 		r.verifyReport(0, "--since", after)
 		r.verifyReport(0, "--until", before)
 		r.ok("run", "--until-drained")
@@ -94,25 +94,9 @@ func TestRepair_AllowsAMinuteBetweenTheClocksForARecordOfTheRowsKey(t *testing.T
 		a.send(record)
 		a.insert(1, 2)
 		a.ok("run", "--until-drained")
-		require.EqualValues(t, 1, a.verifyReport(0, "--repair", "--yes").Unidentified)
+		require.EqualValues(t, 1, a.verifyReport(3, "--repair", "--yes").Unidentified)
 		require.Equal(t, "unknown", a.traceOf("1").Record.State)
 		require.Zero(t, a.count("sent_at IS NULL"))
-	})
-}
-
-func TestVerify_ABackdatedRecordDoesNotMakeThePreviousProducersRowsSuspect(t *testing.T) {
-	t.Parallel()
-	eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
-		a := newAdopted(r)
-		a.write("stuck", 3*time.Hour, false)
-		a.send(a.write("2", time.Hour, true))
-		a.set("record.timestamp", "created_at")
-		a.ok("run", "--until-drained")
-		require.EqualValues(t, 1, a.verifyReport(0).Unidentified)
-		require.EqualValues(t, 1, a.verifyReport(0, "--since=2h").Unidentified)
-
-		a.send(a.write("later", -2*time.Second, true))
-		require.EqualValues(t, 2, a.verifyReport(3).Unidentified)
 	})
 }
 
@@ -128,11 +112,11 @@ func TestVerify_NeedsTheLastCutoverAfterGoingBack(t *testing.T) {
 		a.set("record.profile", "debezium")
 		a.send(a.write("1", 5*time.Hour, true))
 		relayed("2", 4*time.Hour)
-		require.EqualValues(t, 1, a.verifyReport(0).Unidentified)
+		require.EqualValues(t, 1, a.verifyReport(3).Unidentified)
 		a.send(a.write("3", 3*time.Hour, true))
 		relayed("4", time.Hour)
 		require.Contains(t, a.refusal(3, "verify"), "cutover as --since")
 		a.verifyReport(0, "--since=2h")
-		a.verifyReport(0, "--until=210m")
+		a.verifyReport(0, "--since=270m", "--until=210m")
 	})
 }
