@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/internal/pgerror"
 	"github.com/postrider/postrider/internal/sqlitebusy"
@@ -54,17 +55,32 @@ func (s Statement) Err(err error) error {
 		err = dup
 	} else if s.table.rejectedTime(err) {
 		err = fmt.Errorf("cannot store NotBefore: %w; name a time column that this user may insert in Options.Columns.NextRetryAt", err)
+	} else if remedy := s.table.payloadRemedy(err); remedy != "" {
+		err = fmt.Errorf("%w\n%s", err, remedy)
 	}
 	return fmt.Errorf("insert into %s: %w", s.table.name, pgerror.Explain(sqlitebusy.Explain(err)))
 }
 
 // ErrAmong is Err for a statement that was sent together with others, whose error it may be: it says which duplicate it
-// was, explains a rejected NotBefore, and returns every other err as it is.
+// was, explains a rejected NotBefore or payload, and returns every other err as it is.
 func (s Statement) ErrAmong(err error) error {
-	if own := s.Err(err); errors.Is(own, ErrDuplicateEvent) || err != nil && s.table.rejectedTime(err) {
+	if own := s.Err(err); errors.Is(own, ErrDuplicateEvent) || err != nil && (s.table.rejectedTime(err) || s.table.payloadRemedy(err) != "") {
 		return own
 	}
 	return err
+}
+
+// payloadRemedy returns the advice for an error that PostgreSQL gives if the column's type is not Options.PayloadType.
+func (t *table) payloadRemedy(err error) string {
+	const notText, wrongType = "22021", "42804"
+	switch pg := pgerror.Of(err); {
+	case t.PayloadType == Bytes && (pg.Code == notText || strings.HasPrefix(pg.Routine, "json_")):
+		return "if the outbox's payload column is json, set Options.PayloadType to outbox.JSON\n" +
+			"for payloads that are not JSON, create the table with --payload bytes"
+	case t.PayloadType == JSON && pg.Code == wrongType && strings.Contains(pg.Message, t.columns[payloadField]):
+		return "if the outbox's payload column is bytea, leave Options.PayloadType unset"
+	}
+	return ""
 }
 
 // statement is the INSERT of the first of the rows, as many as go into one beside so many other parameters, which come

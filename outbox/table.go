@@ -122,7 +122,7 @@ func (t *table) insert(rows []row, params int) (query string, args []any) {
 	return t.insertText(len(rows), params), args
 }
 
-// insertText needs no casts: every driver leaves a parameter's type to the server, which takes the
+// insertText needs few casts: every driver leaves a parameter's type to the server, which takes the
 // column's, whatever the query mode.
 func (t *table) insertText(rows, params int) string {
 	var b strings.Builder
@@ -148,6 +148,9 @@ func (t *table) insertText(rows, params int) string {
 			}
 			b.WriteByte('$')
 			b.WriteString(strconv.Itoa(params))
+			if f == payloadField && t.PayloadType == JSON {
+				b.WriteString("::json") // A bytea column then refuses the string, instead of misreading its backslashes.
+			}
 		}
 		b.WriteString(t.suffix)
 		b.WriteByte(')')

@@ -29,7 +29,8 @@ type selection struct {
 	visiting string                        // the name of that outbox, if it is one of a list
 	heading  string                        // begins the messages about that outbox, if the output does not name it
 
-	abandoned []db.Problem // the slots of dropped tenants, found by listOutboxes
+	abandoned []db.Problem   // the slots of dropped tenants, found by listOutboxes
+	roster    *roster.Roster // as peersOf first saw it
 }
 
 // forConsumers makes a command and those below it use the top-level settings, unless --outbox is given.

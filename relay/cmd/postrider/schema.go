@@ -75,7 +75,7 @@ type layoutFlags struct {
 
 func (f *layoutFlags) register(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.partitioned, "partitioned", false, "partition the outbox table, for retention.mode: partition (not on SQLite)")
-	cmd.Flags().StringVar(&f.payload, "payload", "", "payload column type: bytes (default), json, jsonb or text")
+	cmd.Flags().StringVar(&f.payload, "payload", "", "payload type of a new table: bytes, json, jsonb or text (default: json on PostgreSQL, otherwise bytes)")
 	_ = cmd.RegisterFlagCompletionFunc("payload",
 		cobra.FixedCompletions([]string{"bytes", "json", "jsonb", "text"}, cobra.ShellCompDirectiveNoFileComp))
 }
@@ -112,7 +112,7 @@ func schemaPrint(c *cli) *cobra.Command {
 		Example: "  postrider schema print --dialect mysql > V7__postrider.sql\n" +
 			"  postrider schema print --dialect postgres --only inbox | psql inventory",
 		Args: args(cobra.NoArgs),
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			format, err := c.outputFormat("sql", "json")
 			if err != nil {
 				return err
@@ -125,7 +125,7 @@ func schemaPrint(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			text, err := layout.Print(d, only...)
+			text, err := layout.Print(cmd.Context(), d, only...)
 			if err != nil {
 				return err
 			}
@@ -225,8 +225,9 @@ func schemaApply(c *cli) *cobra.Command {
 		Use:   "apply",
 		Short: "Create or upgrade the tables",
 		Long: "Creates missing tables in database.url and applies pending migrations. It is safe to run\n" +
-			"repeatedly or concurrently. It never changes the payload type of an existing table.",
-		Example: "  postrider schema apply -c postrider.yaml\n  postrider schema apply -c postrider.yaml --payload json\n" +
+			"repeatedly or concurrently. It never changes the payload type of an existing table,\n" +
+			"and gives a new tenant on PostgreSQL the type of the others.",
+		Example: "  postrider schema apply -c postrider.yaml\n  postrider schema apply -c postrider.yaml --payload bytes\n" +
 			"  postrider schema apply --database-url sqlite:inventory.db --only inbox",
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -354,7 +355,7 @@ func schemaError(err error) error {
 		return &relay.SetupError{Kind: kind, Thing: "schema", Reason: reason, Fix: fix, Err: cause}
 	}
 	switch {
-	case relay.AsSetup(err) != nil:
+	case relay.AsSetup(err) != nil, errors.As(err, new(*usageError)):
 		return err
 	case errors.As(err, &right):
 		denied := setup(relay.SetupPermission, right)

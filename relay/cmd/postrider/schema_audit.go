@@ -22,6 +22,9 @@ type auditedPlan struct {
 	store.SchemaPlan
 	audit  *schema.Layout // nil if the plan creates no outbox
 	advise func(format string, args ...any)
+
+	// defaultPayload is nil unless the type of a new outbox table is left to cli.defaultPayload.
+	defaultPayload func(context.Context, *sql.DB) (outbox.ColumnType, error)
 }
 
 func (c *cli) auditedPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (p auditedPlan, err error) {
@@ -31,17 +34,27 @@ func (c *cli) auditedPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutF
 	} else if flags != (layoutFlags{}) {
 		err = &usageError{thing: "--only audit", reason: "does not create an outbox table", next: "omit --payload and --partitioned"}
 	}
+	if d == outbox.Postgres && flags.payload == "" && p.Standard() && (len(only) == 0 || slices.Contains(only, schema.Outbox)) {
+		p.defaultPayload = func(ctx context.Context, db *sql.DB) (outbox.ColumnType, error) {
+			return c.defaultPayload(ctx, db, loaded, p.OutboxTable)
+		}
+	}
 	if !slices.Contains(only, schema.Inbox) {
 		p.audit = &schema.Layout{OutboxTable: loaded.Table().Name}
 	}
 	return p, err
 }
 
-func (p auditedPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error) {
+func (p auditedPlan) Print(ctx context.Context, d outbox.Dialect, only ...schema.Part) (text string, err error) {
 	if slices.Contains(only, auditPart) {
 		return p.audit.PrintAudit(d)
 	}
-	text, err := p.SchemaPlan.Print(d, only...)
+	if p.defaultPayload != nil {
+		if p.Payload, err = p.defaultPayload(ctx, nil); err != nil {
+			return "", err
+		}
+	}
+	text, err = p.SchemaPlan.Print(d, only...)
 	if err != nil || p.audit == nil {
 		return text, err
 	}
@@ -50,6 +63,11 @@ func (p auditedPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error
 }
 
 func (p auditedPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (applied []string, err error) {
+	if p.defaultPayload != nil {
+		if p.Payload, err = p.defaultPayload(ctx, db); err != nil {
+			return nil, err
+		}
+	}
 	required := slices.Contains(only, auditPart)
 	if !required {
 		if applied, err = p.SchemaPlan.Apply(ctx, db, d, only...); err != nil || p.audit == nil {

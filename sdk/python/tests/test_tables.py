@@ -49,7 +49,7 @@ def test_create_all_makes_what_schema_apply_makes(db, new_database):
     db.run(metadata.create_all)
     db.run(metadata.create_all)
     applied = new_database(db.server, db.observer.url.drivername)
-    applied.postrider("schema", "apply")
+    applied.postrider("schema", "apply", "--payload", "bytes")
     assert catalog(db) == catalog(applied)
     status = json.loads(db.postrider("schema", "status", "-o", "json"))
     assert (status["installed"], status["missing"]) == (_schema.VERSION, [])

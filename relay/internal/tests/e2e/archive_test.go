@@ -65,7 +65,7 @@ func (r *rig) allValues() (all [][]any) {
 func TestArchiveRestoresOwnTableExactly(t *testing.T) {
 	t.Parallel()
 	eachDatabase(t, []string{onPostgres, onSQLite}, func(t *testing.T, r *rig) {
-		r.ownTable()
+		r.ok("schema", "apply", "--payload=bytes")
 		r.archivable(450)
 		noise := make([]byte, tier.Pick(5000, 5<<20))
 		rand.NewChaCha8([32]byte{}).Read(noise)

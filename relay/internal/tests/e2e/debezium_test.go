@@ -90,7 +90,7 @@ func (r *rig) requireSameAsConnector(n int) {
 
 func TestDebeziumConnectorForTheOwnTable(t *testing.T) {
 	eachConnector(t, func(_ *testing.T, r *rig) {
-		r.ownTable()
+		r.ok("schema", "apply", "--payload=bytes")
 		r.set("record.profile", "debezium")
 		r.set("record.headers.add", `[{name: eventType, value: "${event_type}"}]`)
 		r.startConnector(nil)

@@ -29,7 +29,7 @@ func TestDev_PublishesItsOwnInsert(t *testing.T) {
 		}
 		require.NotContains(t, dev.stderr.String(), "warning")
 
-		r.exec("INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload) VALUES ('bad\x1b[2J', 'no topic', 'k', 'T', 'private')")
+		r.exec("INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload) VALUES ('bad\x1b[2J', 'no topic', 'k', 'T', '\"private\"')")
 		dev.awaitOutput(`failed +T bad\\x1b\[2J is DEAD: topic`)
 		r.insert(500, 5)
 		r.awaitCount("status = 'SENT'", 502)

@@ -150,7 +150,7 @@ func TestSourceDropGuardsATableThatCannotBePolledYet(t *testing.T) {
 func TestEventsCommandsRepairParkedEvents(t *testing.T) {
 	eachLogOps(t, nil, func(t *testing.T, r logOps) {
 		r.ownTable()
-		const malformed = "INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, headers) VALUES ('%s', 'Order', 'k0', 'Created', 'body', '[1,  2]')"
+		const malformed = "INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, headers) VALUES ('%s', 'Order', 'k0', 'Created', '\"body\"', '[1,  2]')"
 		r.exec(fmt.Sprintf(malformed, "old"))
 		r.drain("--set=relay.after_send=mark")
 		r.refuses("would skip", "run", "--until-drained")
@@ -163,7 +163,7 @@ func TestEventsCommandsRepairParkedEvents(t *testing.T) {
 		r.insert(1, 1)
 		r.drain()
 		require.Contains(t, r.ok("events", "list", "--status=DEAD", "--key=k0"), "not a JSON object")
-		require.Equal(t, "body", r.result("events", "show", "fixed", "--payload")["payload"])
+		require.Equal(t, `"body"`, r.result("events", "show", "fixed", "--payload")["payload"])
 		require.Regexp(t, `(?s)log position +ok.*dead +1`, r.ok("status"))
 		r.refuses("parked events", "source", "drop", "--yes")
 		r.exec("UPDATE outbox_events_parked SET headers = NULL WHERE event_id = 'fixed' AND headers = '[1,  2]'")

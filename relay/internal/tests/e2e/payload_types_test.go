@@ -133,7 +133,7 @@ func TestPayloadTypes_DocumentedConversionKeepsEvents(t *testing.T) {
 		t.Run(server, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, server)
-			r.ownTable()
+			r.ok("schema", "apply", "--payload=bytes")
 			want := r.writeFromGo(outbox.Bytes)
 			for i := 0; i < len(want); i += 2 { // every other value is a tombstone
 				want[i] = r.storedJSON(outbox.JSON, awkwardJSON)

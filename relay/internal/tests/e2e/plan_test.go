@@ -59,7 +59,7 @@ func TestPlanEstimateMatchesMeasuredTables(t *testing.T) {
 	for _, size := range tier.Pick([]int{1000}, []int{100, 250, 1000, 1500, 2500, 5000, 20000}) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			eachDatabase(t, []string{onPostgres, onSQLite}, func(t *testing.T, r *rig) {
-				r.ownTable()
+				r.ok("schema", "apply", "--payload=bytes")
 				n := tier.Pick(4_000_000, 20_000_000) / (size + 400) // InnoDB grows a megabyte at a time
 				measured := r.fillAndMeasure(n, size)
 				r.exec("UPDATE outbox_events SET status = 'DEAD', created_at = '2020-01-01 00:00:00' WHERE id = 1")

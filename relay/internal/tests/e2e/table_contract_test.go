@@ -31,7 +31,7 @@ func documentedWriter(t *testing.T, heading string, payload outbox.ColumnType) s
 	t.Helper()
 	code := fromManual(t, "write/other-languages.md", "(?s)## "+heading+"\n.*?```(?:sql|python|java|js)\n(.*?)```")
 	expression := fromManual(t, "write/other-languages.md", "`"+string(payload)+"` \\| `(.*)`")
-	return regexp.MustCompile(`convert_to\((.*), 'UTF8'\)`).ReplaceAllString(code, strings.Replace(expression, "(s", "(${1}", 1))
+	return regexp.MustCompile(`CAST\((.*) AS json\)`).ReplaceAllString(code, strings.Replace(expression, "(s", "(${1}", 1))
 }
 
 func TestTableContract_SQL(t *testing.T) {

@@ -60,7 +60,7 @@ func (w *world) setUp(flags ...string) *process {
 // create is setUp without the relay.
 func (w *world) create(flags ...string) {
 	w.createDatabase()
-	w.postrider(append([]string{"schema", "apply"}, flags...)...)
+	w.postrider(append([]string{"schema", "apply", "--payload=bytes"}, flags...)...) // Some tests write payloads that are not JSON.
 	w.execFile("testdata/ledger-" + w.dialect + ".sql")
 	kafkatest.CreateTopic(w.t, w.brokers, w.name, partitions, map[string]string{"retention.ms": "-1"}) // Some records are old.
 	w.t.Cleanup(func() {

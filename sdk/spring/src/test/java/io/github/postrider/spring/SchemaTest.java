@@ -96,6 +96,9 @@ class SchemaTest {
 
     private static String postrider(Scratch database, String command) throws Exception {
         var builder = new ProcessBuilder(Servers.variable("POSTRIDER_TEST_BINARY"), "schema", command);
+        if (command.equals("apply")) {
+            builder.command().add("--payload=bytes");
+        }
         builder.environment().clear();
         builder.environment().put("POSTRIDER_DATABASE_URL", database.url());
         Process process = builder.redirectErrorStream(true).start();
