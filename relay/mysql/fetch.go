@@ -77,7 +77,8 @@ func (l *layout) describeScan() {
 	if l.is.Ahead != "FALSE" && p.retriesByTime {
 		next := col(l.cols.NextRetryAt)
 		l.scan.Ahead = scan.Source{From: l.table + p.retryIndex, Where: next + " > NOW(6) AND " + l.is.Ahead}
-		l.scan.NewHasAhead, l.scan.DueSoon = !p.freshByTime, next+" <= NOW(6) + INTERVAL 10 SECOND"
+		soon := max(10*time.Second, l.Rule.LongestShort())
+		l.scan.NewHasAhead, l.scan.DueSoon = !p.freshByTime, fmt.Sprintf("%s <= NOW(6) + INTERVAL %.0f SECOND", next, soon.Seconds())
 	}
 	l.Lookahead.ByTime = l.is.Ahead != "FALSE" && p.freshByTime
 	if l.is.HasClaims {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
@@ -197,9 +196,9 @@ func (s *mapped) listing(limit int) (query string, ranges bool) {
 		if s.lookahead.Crowded || s.rule.Own && s.skipsDistantRows() { // Otherwise a distant row may be dated ahead, and must hold its key.
 			where, ranges = where+" AND "+s.withoutDistantRows(), true
 		}
-		// A short delay that is about to end is listed, because a later row of its key may be due at the same time.
+		// A short delay that ends within the margin is listed, because it holds its key.
 		where += fmt.Sprintf(" AND CASE WHEN %[1]s > %[2]s THEN NOT %[3]s AND NOT (%[1]s > %[2]s + %[4]d AND %[5]s) ELSE TRUE END",
-			due, s.sql.Now(), is.Scheduled, schedule.MinDelay.Microseconds(), is.Short)
+			due, s.sql.Now(), is.Scheduled, s.rule.LongestShort().Microseconds(), is.Short)
 	}
 	return fmt.Sprintf("SELECT %s FROM %s t WHERE %s ORDER BY %s LIMIT %d", columns, s.Table, where, s.orderBy(), limit), ranges
 }

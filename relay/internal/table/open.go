@@ -89,6 +89,7 @@ func open(ctx context.Context, connect Connect, o relay.StoreOptions, isMapped f
 		_ = s.Close()
 		return nil, err
 	}
+	s.lookahead.Rule = s.rule
 	s.chooseShareLock(ctx)
 	return s, nil
 }

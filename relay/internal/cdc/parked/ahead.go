@@ -24,7 +24,7 @@ func (t *Table) keysDatedAhead(ctx context.Context, tx *sql.Tx, limit int) ([]st
 	bare := func(name string) string { return name }
 	rules := state.Table{Columns: Mapping(t.options.Table.Name).Columns, Rule: mapping.ScheduleRule(t.options.Table)}
 	ahead, _, _ := rules.Schedules(state.SQL{Column: bare, Time: bare, Attempts: "retry_count", Due: "next_retry_at < " + t.soon(),
-		Plus: func(at string, d time.Duration) string {
+		Now: t.dialect.Parking().StatementTime, Plus: func(at string, d time.Duration) string {
 			return fmt.Sprintf("%s + INTERVAL '%.0f' SECOND", at, d.Seconds())
 		}}, "status = 'NEW'", 0)
 	if ahead == "FALSE" || t.options.Table.Columns.NextRetryAt == "" {

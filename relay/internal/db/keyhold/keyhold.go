@@ -27,6 +27,8 @@ const (
 type Holds struct {
 	// EncodeKey and DecodeID are for a scan that spells keys and event ids differently from the relay.
 	EncodeKey, DecodeID func(string) string
+	// Rule tells short delays from wrong dates, for Summary.
+	Rule schedule.Rule
 
 	mu   sync.Mutex // It guards changes of keys against Has and Summary.
 	keys map[string]hold
@@ -38,6 +40,7 @@ type Holds struct {
 type hold struct {
 	row     relay.RowID
 	eventID string
+	delayed bool // The row has a short delay, and not a wrong date.
 	until   time.Time // The relay's clock only says when to read the row again. The database decides whether it is due.
 }
 
@@ -81,7 +84,9 @@ func (h *Holds) Add(e *relay.Event, wait time.Duration) {
 	if h.keys == nil {
 		h.keys = map[string]hold{}
 	}
-	h.keys[*e.Key], h.blocked = hold{e.Row, e.ID, time.Now().Add(max(wait, minHold))}, nil
+	until := time.Now().Add(max(wait, minHold))
+	delayed := wait <= h.Rule.LongestShort() && h.Rule.Kind(until, e.CreatedAt) != schedule.Ordinary
+	h.keys[*e.Key], h.blocked = hold{e.Row, e.ID, delayed, until}, nil
 }
 
 // Filter goes through one batch in sending order.
@@ -148,13 +153,13 @@ func (h *Holds) Has(key string) bool {
 	return waits
 }
 
-// Summary leaves out the keys that wait for a second or less. A column that rounds to whole seconds causes those all the time.
+// Summary leaves out the keys that wait for a short delay, or for a second or less. Some tables have those all the time.
 func (h *Holds) Summary() (sum markerr.Ahead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := time.Now()
 	for _, held := range h.keys {
-		if wait := held.until.Sub(now); wait > schedule.MinDelay {
+		if wait := held.until.Sub(now); wait > schedule.MinDelay && !held.delayed {
 			if sum.Keys++; wait > sum.Wait {
 				sum.Row, sum.EventID, sum.Wait = string(held.row), held.eventID, wait
 			}

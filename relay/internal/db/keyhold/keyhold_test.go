@@ -13,7 +13,7 @@ import (
 )
 
 func event(row int, key string) *relay.Event {
-	return &relay.Event{Row: relay.RowID(strconv.Itoa(row)), ID: "e" + strconv.Itoa(row), Key: &key}
+	return &relay.Event{Row: relay.RowID(strconv.Itoa(row)), ID: "e" + strconv.Itoa(row), Key: &key, CreatedAt: time.Now().Add(time.Minute)}
 }
 
 func TestHolds_KeepAKeyBackUntilItsRowIsDue(t *testing.T) {
@@ -34,6 +34,15 @@ func TestHolds_KeepAKeyBackUntilItsRowIsDue(t *testing.T) {
 		require.Equal(t, relay.Fetch{Reopened: []relay.Blocked{{Key: "k", Head: "2"}}}, h.Begin(relay.Fetch{}))
 		require.False(t, h.Has("k"))
 	})
+}
+
+func TestHolds_DoNotReportAShortDelay(t *testing.T) {
+	var h Holds
+	delayed := event(1, "k")
+	delayed.CreatedAt = time.Now()
+	h.Add(delayed, 30*time.Second)
+	require.True(t, h.Has("k"))
+	require.Zero(t, h.Summary())
 }
 
 func TestHolds_EndWhenOlderRowsOfTheKeyComeBack(t *testing.T) {

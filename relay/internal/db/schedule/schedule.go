@@ -22,8 +22,8 @@ type Kind uint8
 const (
 	// Ordinary rows keep their place. One that is not due comes from a clock that is ahead, and blocks its key.
 	Ordinary Kind = iota
-	// Short rows have a delay that a slow transaction could explain, or one that their times do not show. They hold back
-	// nothing while they wait, and keep their place once they are due.
+	// Short rows have a delay that a slow transaction or a clock could explain, or one that their times do not show. They keep
+	// their place, and block their key once they are due within the margin. In Postrider's own table they block nothing.
 	Short
 	// Scheduled rows hold back nothing, and join their key's order at their due time.
 	Scheduled

@@ -18,11 +18,12 @@ func (a *Admin) ahead() string { return cmp.Or(a.Is.Ahead, "FALSE") }
 // farAhead leaves out the rows that wait for a second or less. A column that rounds to whole seconds has those all the time.
 func (a *Admin) farAhead() string { return a.aheadBy(schedule.MinDelay) }
 
+// aheadBy leaves out the rows with a short delay, whose wait is no fault.
 func (a *Admin) aheadBy(d time.Duration) string {
 	if a.ahead() == "FALSE" {
 		return "FALSE"
 	}
-	return fmt.Sprintf("%s AND %s > %s + %d", a.ahead(), a.Micros(a.Columns.NextRetryAt), a.Now, d.Microseconds())
+	return fmt.Sprintf("%s AND NOT %s AND %s > %s + %d", a.ahead(), cmp.Or(a.Is.Short, "FALSE"), a.Micros(a.Columns.NextRetryAt), a.Now, d.Microseconds())
 }
 
 // aheadIDs returns up to limit rows that are further ahead than by. No index finds them, so it reads only the part of the backlog that Counts does.

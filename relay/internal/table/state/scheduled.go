@@ -1,10 +1,6 @@
 package state
 
-import (
-	"time"
-
-	"github.com/postrider/postrider/relay/internal/db/schedule"
-)
+import "time"
 
 // addSchedules sets Scheduled, Short, Ahead and Delayed.
 func (t Table) addSchedules(c *Conditions, sql SQL) {
@@ -43,12 +39,12 @@ func (t Table) Schedules(sql SQL, pending string, relayDelay time.Duration) (ahe
 	if cols.CreatedAt == "" || t.Backdated { // The other rows do not show which of them a due time precedes.
 		scheduled = "FALSE"
 	}
-	// A row whose times are in different zones is Short, but its due time may only be the current time, rounded up. So it blocks its
-	// key for its last second, like any other row without a delay.
+	// The due time of a Short row may only be the current time of a clock that is a little ahead. So it blocks its key while it is
+	// due within the margin.
 	blocks := ordinary
-	if ordinary != "TRUE" && ordinary != "FALSE" && sql.Now != "" {
-		imminent := sql.Time(cols.NextRetryAt) + " <= " + sql.Plus(sql.Now, schedule.MinDelay)
-		blocks = either(ordinary, all(imminent, t.delayExceeds(sql, schedule.MinDelay, schedule.MinDelay, "FALSE")))
+	if !t.Rule.Own && ordinary != "TRUE" {
+		imminent := sql.Time(cols.NextRetryAt) + " <= " + sql.Plus(sql.Now, t.Rule.LongestShort())
+		blocks = either(ordinary, all(imminent, "NOT "+scheduled))
 	}
 	timed, untried := sql.Column(cols.NextRetryAt)+" IS NOT NULL", sql.Attempts+" = 0"
 	if cols.LastError != "" {

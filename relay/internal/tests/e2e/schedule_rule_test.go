@@ -98,23 +98,58 @@ func TestSchedule_EventDatedAheadBlocksItsKeyVisibly(t *testing.T) {
 	})
 }
 
-func TestSchedule_ShortDelayHoldsBackNothing(t *testing.T) {
+// A host whose clock is ahead writes its own time to next_retry_at, and the database fills in created_at.
+func TestSchedule_EventDueWithinTheMarginHoldsItsKey(t *testing.T) {
 	eachUserTable(t, eachReader, func(t *testing.T, u userTable) {
 		relay, now := u.startRelay(), time.Now()
-		u.write("reminder", "k", now, now.Add(59*time.Second))
-		u.writeNow("plain", "k")
-		u.awaitPublished("k", "plain")
-		time.Sleep(time.Until(now.Add(3 * time.Second))) // The row must still show a delay after it is sent early.
-		u.ok("events", "retry", "reminder")
-		u.writeNow("last", "k")
-		u.awaitPublished("k", "last")
-		require.Zero(t, relay.stop())
-		u.requireOrder(map[string][]string{"k": {"plain", "reminder", "last"}})
-		require.NotContains(t, relay.stderr.String(), "dated in the future")
-		if u.kind != "claimed rows" {
-			require.Contains(t, u.ok("verify", "-o", "json"), "after a later event of their key: 1;")
-			u.refuses("published before", "verify", "--set=outbox.schedule_margin=never")
+		u.write("reminder", "scheduled", now, now.Add(10*time.Minute))
+		u.write("ahead", "k", now, now.Add(59*time.Second))
+		u.write("a little ahead", "waits", now, now.Add(4*time.Second))
+		for _, key := range []string{"k", "scheduled", "waits"} {
+			u.writeNow("after "+key, key)
 		}
+		u.awaitPublished("waits", "after waits")
+		want := map[string][]string{"scheduled": {"after scheduled"}, "waits": {"a little ahead", "after waits"}}
+		u.requireOrder(want)
+		_, findings, _ := u.diagnose()
+		require.NotContains(t, findings, "events.dated-ahead")
+		require.Zero(t, relay.stop())
+		require.NotContains(t, relay.stderr.String(), "dated in the future")
+
+		relay = u.startRelay()
+		u.requireOrder(want)
+		u.ok("events", "retry", "ahead")
+		u.awaitPublished("k", "after k")
+		require.Zero(t, relay.stop())
+		want["k"] = []string{"ahead", "after k"}
+		u.requireOrder(want)
+	})
+}
+
+func TestSchedule_MarginHoldsAKeyInATableWithoutACreationTime(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, []string{onPostgres, onMySQL}, func(t *testing.T, r *rig) {
+		r.legacyTable("id SERIAL, " + legacyEvent + ", " + legacyState)
+		r.exec("CREATE INDEX pending ON outbox_events (status, next_retry_at, id)")
+		in := func(d time.Duration) string { return wallTime(time.Now().Add(d)) }
+		r.exec("INSERT INTO outbox_events (event_id, aggregate_id, payload, next_retry_at) VALUES ('ahead', 'k', '{}', " + in(55*time.Second) + "), " +
+			"('held', 'k', '{}', NULL), ('reminder', 'other', '{}', " + in(time.Hour) + "), ('unhindered', 'other', '{}', NULL)")
+		r.drainLog()
+		require.Equal(t, map[string][]string{"other": {"unhindered"}}, r.published())
+	})
+}
+
+func TestSchedule_WiderMarginHoldsAKeyForLonger(t *testing.T) {
+	eachUserTable(t, eachReader, func(t *testing.T, u userTable) {
+		u.set("outbox.schedule_margin", "10m")
+		relay, now := u.startRelay(), time.Now()
+		u.write("ahead", "k", now, now.Add(9*time.Minute))
+		require.Zero(t, relay.stop())
+		u.drain()
+		u.writeNow("held", "k")
+		u.writeNow("unhindered", "other")
+		u.drain()
+		u.requireOrder(map[string][]string{"other": {"unhindered"}})
 	})
 }
 
