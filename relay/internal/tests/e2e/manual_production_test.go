@@ -23,18 +23,19 @@ func TestManual_ProductionStepsEndWithTwoRelays(t *testing.T) {
 	require.NoError(t, err)
 	ownerPassword, _ := owner.User.Password()
 	as := func(user *url.Userinfo) string { u := *owner; u.User = user; return u.String() }
-	relayRole, appRole, group := r.unprivilegedUser(), r.name+"_app", r.name+"-points"
+	relayRole, appRole, group := r.unprivilegedUser(), r.name+"_app", r.name+".points"
+	topic := r.name + ".Order-events"
 	r.exec("CREATE ROLE " + appRole + " LOGIN PASSWORD 'pw'")
 	t.Cleanup(func() {
 		r.exec("DROP OWNED BY " + appRole + "; DROP ROLE " + appRole)
-		_, _ = r.admin.DeleteTopics(context.Background(), r.name+"-events", group+".dead", group+".replay")
+		_, _ = r.admin.DeleteTopics(context.Background(), topic, group+".dead", group+".replay")
 	})
 	p := r.manual("docs/relay/checklist.md",
 		"postgres://postrider_relay@db:5432/shop?sslmode=verify-full", as(url.User(relayRole)),
 		"kafka-1:9092,kafka-2:9092,kafka-3:9092", r.brokers, "kafka-1:9092", r.brokers, "kafka-topics.sh", "sh kafka-topics.sh",
 		"--replication-factor 3", "--replication-factor 1", "min.insync.replicas=2", "min.insync.replicas=1",
-		"0.0.0.0:8080", "127.0.0.1:0", "127.0.0.1:8081", "127.0.0.1:0", "shop-prod", r.name, "Order-events", r.name+"-events",
-		"points", group, "postrider_relay", relayRole, "shop_app", appRole, "shop_owner", owner.User.Username())
+		"0.0.0.0:8080", "127.0.0.1:0", "127.0.0.1:8081", "127.0.0.1:0", "shop-$", "$",
+		"postrider_relay", relayRole, "shop_app", appRole, "shop_owner", owner.User.Username())
 	binary, err := current()
 	require.NoError(t, err)
 	require.NoError(t, os.Symlink(binary, filepath.Join(r.dir, "postrider")))
@@ -47,6 +48,8 @@ func TestManual_ProductionStepsEndWithTwoRelays(t *testing.T) {
 	}
 
 	r.saveFile("postrider.yaml", p.blocks("yaml")[0])
+	logOps{r}.refuses("STAGE is unset", "config", "validate", "-c", "postrider.yaml")
+	r.env = append(r.env, "STAGE="+r.name)
 	paste(steps[0])
 	r.exec(p.blocks("sql")[0])
 	paste(steps[1])
@@ -64,10 +67,10 @@ func TestManual_ProductionStepsEndWithTwoRelays(t *testing.T) {
 	p.shows("status")
 
 	_, err = testdb.Open(t, as(url.UserPassword(appRole, "pw"))).Exec(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
-		VALUES ('e1', $1, '42', 'OrderPlaced', '{}')`, r.name)
+		VALUES ('e1', 'Order', '42', 'OrderPlaced', '{}')`)
 	require.NoError(t, err)
 	r.awaitCount("status = 'SENT'", 1)
-	require.Len(t, r.recordsIn(r.name+"-events"), 1)
+	require.Len(t, r.recordsIn(topic), 1)
 	r.ok("events", "replay", "e1", "--yes")
 	require.Contains(t, r.ok("events", "audit"), "completed")
 }
