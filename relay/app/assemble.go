@@ -136,7 +136,7 @@ func (a *app) assembleShared(ctx context.Context, table *openTable, changeLog *s
 	if err != nil {
 		return nil, err
 	}
-	if err := a.connect(ctx, queue, p.Flows[0], o.Logger); err != nil {
+	if err := a.connect(ctx, table, p.Flows[0], o.Logger); err != nil {
 		p.Discard(ctx)
 		return nil, err
 	}

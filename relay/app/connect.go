@@ -44,11 +44,11 @@ func (a *app) newPublisher(ctx context.Context, site *lineage.Site, flows int) (
 }
 
 // connect waits for Kafka, and checks the topics. It logs their problems to adviceLog.
-func (a *app) connect(ctx context.Context, queue store.Queue, flow *cluster.Flow, adviceLog *slog.Logger) error {
+func (a *app) connect(ctx context.Context, table *openTable, flow *cluster.Flow, adviceLog *slog.Logger) error {
 	if err := a.await(ctx, condition.Kafka, flow.Conn.Ping); err != nil {
 		return err
 	}
-	if err := a.checkHistory(ctx, queue); err != nil {
+	if err := a.checkHistory(ctx, table); err != nil {
 		return err
 	}
 	a.createDeadLetterTopic(ctx)
@@ -63,7 +63,7 @@ func (a *app) connect(ctx context.Context, queue store.Queue, flow *cluster.Flow
 }
 
 // checkHistory compares the table with what Kafka knows of earlier relays.
-func (a *app) checkHistory(ctx context.Context, queue store.Queue) error {
+func (a *app) checkHistory(ctx context.Context, table *openTable) error {
 	if a.arrivals != nil {
 		if err := a.arrivals.Admit(ctx, a.cfg, a.processLog); err != nil {
 			return fmt.Errorf("compare the new tenant with the others: %w", err)
@@ -74,15 +74,7 @@ func (a *app) checkHistory(ctx context.Context, queue store.Queue) error {
 		a.log.Info("using the lane count of the existing control topic", "lanes", adopted.Relay.Lanes)
 		return errLanesAdopted // The table must be opened again with that count.
 	}
-	// Only a first start refuses the states that other software has left, so that a running set-up keeps working.
-	if a.cfg.Outbox.Preset != "none" || !store.NeverRelayed(ctx, a.cfg) {
-		return nil
-	}
-	refusal, err := ops.LeftState(ctx, a.cfg, queue)
-	if refusal != nil {
-		return refusal
-	}
-	return err
+	return a.checkFirstStart(ctx, table)
 }
 
 // admitWithoutLanes fails if the table is a copy. Otherwise it returns a task that keeps the outbox's binding current.

@@ -7,6 +7,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/logonly"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -14,9 +15,10 @@ import (
 // openTable is the database's side of a relay.
 type openTable struct {
 	store.Outbox
-	reader  *logonly.Reader // It is nil in the marking modes.
-	lanes   *ownedLanes
-	release func() // It lets another outbox of the process have the table.
+	reader   *logonly.Reader // It is nil in the marking modes.
+	lanes    *ownedLanes
+	refusals []preflight.Refusal // They apply only to a first start.
+	release  func()              // It lets another outbox of the process have the table.
 }
 
 // open waits for the database. From then on the metrics and the console show the backlog, whether or not Kafka answers.
@@ -35,6 +37,12 @@ func (a *app) open(ctx context.Context) (_ *openTable, err error) {
 		if table.release, err = a.claimTable(ctx, table.Queue()); err != nil {
 			return nil, err
 		}
+	}
+	if table.refusals, err = store.Refusals(ctx, a.cfg, table.Outbox); err != nil {
+		return nil, err
+	}
+	if err := preflight.Refuse(table.refusals, false); err != nil {
+		return nil, err
 	}
 	for _, warning := range table.Queue().Warnings() {
 		a.log.Warn("outbox table warning", "warning", warning)

@@ -36,10 +36,6 @@ func (c *checker) columns() {
 	if c.Outbox.OnSent != "" && c.Relay.AfterSend != "mark" {
 		c.bad("outbox.on_sent", "applies only to relay.after_send: mark", "remove it")
 	}
-	if c.Outbox.Preset == mapping.SpringModulith && c.Outbox.Where == "" {
-		c.Notices = append(c.Notices, "outbox.where is not set: the publications of every Spring listener will be published and completed; "+
-			"select the Kafka listener with outbox.where: {listener_id: ID}")
-	}
 }
 
 // written reports whether the relay writes to the logical column.

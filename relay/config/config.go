@@ -32,6 +32,7 @@ type Config struct {
 	Tracing        Tracing
 
 	pollIntervalSet, lanesSet, batchSet bool // even if to their defaults
+	partitionerSet, prefixSet           bool
 	listed                              bool // under outboxes
 	discovered                          bool // so it may use ${tenant}
 	entries                             []OutboxEntry

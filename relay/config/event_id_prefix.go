@@ -1,6 +1,21 @@
 package config
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
+
+// noPrefix keeps numeric event ids as they are. An empty value is no such choice, because it is also the default.
+const noPrefix = "none"
+
+// ChoosesIDPrefix reports whether outbox.event_id_prefix is set, even if to none.
+func (c *Config) ChoosesIDPrefix() bool { return c.prefixSet || c.Outbox.EventIDPrefix != "" }
+
+func (l *Loaded) readPrefix() {
+	if l.prefixSet = strings.EqualFold(l.Outbox.EventIDPrefix, noPrefix); l.prefixSet {
+		l.Outbox.EventIDPrefix = ""
+	}
+}
 
 const sharedPrefixRisk = "where the ids are numbers, a consumer of several outboxes discards events as duplicates"
 

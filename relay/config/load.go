@@ -140,7 +140,8 @@ func (s sources) decode(root *node, v variant) (*Loaded, *decoder) {
 		l.Relay.Delivery = AtLeastOnce // Kafka has nothing to fence these relays by
 	}
 	l.pollIntervalSet, l.lanesSet = l.Origin("relay.poll_interval").given(), l.Origin("relay.lanes").given()
-	l.batchSet = l.Origin("relay.batch").given()
+	l.batchSet, l.partitionerSet = l.Origin("relay.batch").given(), l.Origin("record.partitioner").given()
+	l.readPrefix()
 	l.Notices = append(l.Notices, d.notices...)
 	l.preferURL()
 	l.recordCredentialFiles(s.env)

@@ -105,12 +105,15 @@ func (s sources) loadOutboxes(shared, list *node, before Problems) (*Loaded, Pro
 				found = append(found, Problem{Key: c.Key, Reason: c.Reason, Next: c.Fix})
 			}
 		}
+		if len(found) == 0 {
+			found = e.lostProtection(&l.Config)
+		}
 		problems = append(problems, placeInEntry(found, path, item.origin)...)
 		if e.Loaded == nil {
 			continue
 		}
-		for _, notice := range append(e.Notices, e.lostProtection(&l.Config)) {
-			if notice != "" && !slices.Contains(l.Notices, notice) {
+		for _, notice := range e.Notices {
+			if !slices.Contains(l.Notices, notice) {
 				l.Notices = append(l.Notices, notice)
 			}
 		}

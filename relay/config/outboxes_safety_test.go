@@ -35,17 +35,19 @@ func TestOutboxes_EntrySaysWhetherItKeepsTheSharedProtection(t *testing.T) {
 	t.Parallel()
 	const shared = sharedSettings + `protect.rules: [{event_type: "*", drop: [password]}]` + "\nrecord.headers.deny: [x-secret]\n"
 	const own = "protect.rules: [{event_type: Paid, mask: [card]}], record.headers.deny: [x-other]"
+	for entry, lost := range map[string]string{own: `drop "password".*denied header "x-secret"`, "protect.rules: null": `drop "password"`, "record.headers.deny: []": "x-secret"} {
+		_, problems := load(t, shared+"outboxes: [{outbox.name: a, "+entry+"}]", config.Options{})
+		require.Regexp(t, lost+".*set protect.shared: add", problems)
+	}
 	for name, c := range map[string]struct {
 		entry string
 		rules int
 		deny  []string
-		warns bool
 	}{
-		"unset":           {own, 1, []string{"x-other"}, true},
-		"replace":         {own + ", protect.shared: replace", 1, []string{"x-other"}, false},
-		"add":             {own + ", protect.shared: add", 2, []string{"x-secret", "x-other"}, false},
-		"nothing to add":  {"protect.shared: add", 1, []string{"x-secret"}, false},
-		"nothing is lost": {`protect.rules: [{event_type: "*", mask: [password, card]}]`, 1, []string{"x-secret"}, false},
+		"replace":         {own + ", protect.shared: replace", 1, []string{"x-other"}},
+		"add":             {own + ", protect.shared: add", 2, []string{"x-secret", "x-other"}},
+		"nothing to add":  {"protect.shared: add", 1, []string{"x-secret"}},
+		"nothing is lost": {`protect.rules: [{event_type: "*", mask: [password, card]}]`, 1, []string{"x-secret"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -53,9 +55,7 @@ func TestOutboxes_EntrySaysWhetherItKeepsTheSharedProtection(t *testing.T) {
 			require.Empty(t, problems)
 			require.Len(t, l.Outboxes()[0].Protect.Rules, c.rules)
 			require.Equal(t, c.deny, l.Outboxes()[0].Record.Headers.Deny)
-			notices := strings.Join(l.Notices, "\n")
-			require.Equal(t, c.warns, strings.Contains(notices, `drop "password"`), notices)
-			require.Equal(t, c.warns, strings.Contains(notices, `denied header "x-secret"`), notices)
+			require.Empty(t, l.Notices)
 		})
 	}
 }

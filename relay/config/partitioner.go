@@ -14,6 +14,11 @@ var otherPartitionerNames = map[string]partitioner.Name{
 	"fnv1a": partitioner.FNV1a, "fnv1a_random": partitioner.FNV1a, "sarama": partitioner.FNV1a,
 }
 
+// ChoosesPartitioner reports whether record.partitioner is set, even if to its default.
+func (c *Config) ChoosesPartitioner() bool {
+	return c.partitionerSet || c.Record.Partitioner != string(partitioner.Murmur2) && c.Record.Partitioner != ""
+}
+
 func (c *checker) partitioner() {
 	const key = "record.partitioner"
 	// A program that fills in Record by itself may leave the field empty.

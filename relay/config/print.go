@@ -50,7 +50,13 @@ func (l *Loaded) tree() pairs {
 	return l.assemble((*Loaded).valueTree, func(e OutboxEntry) pairs { return e.shown((*Loaded).valueTree) })
 }
 
-func (l *Loaded) valueTree() pairs { return tree(reflect.ValueOf(l.Config), "") }
+func (l *Loaded) valueTree() pairs {
+	c := l.Config
+	if c.prefixSet {
+		c.Outbox.EventIDPrefix = noPrefix
+	}
+	return tree(reflect.ValueOf(c), "")
+}
 
 // assemble returns the view of a single outbox, or that of the shared settings followed by the entries.
 func (l *Loaded) assemble(view func(*Loaded) pairs, entry func(OutboxEntry) pairs) pairs {

@@ -50,7 +50,12 @@ func (l *Loaded) fileTree() pairs {
 
 // automaticKeys lists the keys that mean more while they are unset than the value that they show.
 func (l *Loaded) automaticKeys() []string {
-	keys := []string{"relay.name", "relay.batch", "relay.poll_interval", "relay.session_timeout", "relay.delivery", "http.listen"}
+	keys := []string{"relay.name", "relay.batch", "relay.poll_interval", "relay.session_timeout", "relay.delivery", "http.listen", "record.partitioner"}
+	for key, value := range map[string]string{"outbox.order_by": l.Outbox.OrderBy, "outbox.event_id_prefix": l.Outbox.EventIDPrefix, "protect.shared": l.Protect.Shared} {
+		if value == "" { // Nobody has made this choice.
+			keys = append(keys, key)
+		}
+	}
 	if n := l.Relay.Lanes; n == listedLanes || n == Default().Relay.Lanes { // Only a list adopts any other count.
 		keys = append(keys, "relay.lanes")
 	}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -64,14 +63,14 @@ func distinct[T any](items []T) []T {
 	return out
 }
 
-// lostProtection returns a notice if the entry drops shared protection without saying so, and otherwise "".
-func (e *OutboxEntry) lostProtection(shared *Config) string {
+// lostProtection refuses an entry that drops shared protection without saying so.
+func (e *OutboxEntry) lostProtection(shared *Config) Problems {
 	lost := shared.protection().MissingFrom(e.protection())
 	if e.Protect.Shared != "" || len(lost) == 0 {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("warning: %s replaces the shared protect.rules or record.headers.deny, and so loses: %s; "+
-		"set protect.shared to add to keep them, or to replace if this is intended", e.Label, strings.Join(lost, ", "))
+	return Problems{{Reason: "replaces the shared protect.rules or record.headers.deny, and so loses: " + strings.Join(lost, ", "),
+		Next: "to keep them, set protect.shared: add\nif this is intended, set protect.shared: replace"}}
 }
 
 func (c *Config) protection() unique.Protection {

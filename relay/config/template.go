@@ -28,11 +28,11 @@ var docs = map[string]string{
 	"outbox.columns":           "Column names. Use - for an absent column, \"a|b\" for the first that exists, \"a?\" for an optional one.\nid can list several columns. A record field can be a JSON path, such as body$.orderId, or a constant, such as =Order.",
 	"outbox.states":            "Values of the status column. new can list several, including null. sending, failed and dead are optional.",
 	"outbox.time_zone":         "Time zone of timestamp columns that store none, such as Asia/Shanghai. Empty: the session's.",
-	"outbox.order_by":          "Columns that order the events, or none. Empty: an integer id, otherwise created_at.",
-	"outbox.event_id_prefix":   "Text put before every event ID. Set it if the IDs are numbers, which other outboxes also use.",
+	"outbox.order_by":          "Columns that order the events, or none. A first start needs it unless the database numbers the rows' ids.",
+	"outbox.event_id_prefix":   "Text put before every event ID, or none. A first start needs it if the IDs are numbers, which other outboxes also use.",
 	"outbox.where":             "Relay only the rows with these values, such as {tenant: [eu, us], deleted_at: null}.",
 	"outbox.on_sent":           "Further columns to set when a row is marked as sent, such as {expires_at: now + 24h}.",
-	"outbox.schedule_margin":   "In a mapped table, an event that is due more than this long after it was written is ordered by its due time.\nnever: the table has no schedules, so every event keeps its place.",
+	"outbox.schedule_margin":   "In a mapped table, an event that is due more than this long after it was written is ordered by its due time. Any other holds its key.\nnever: the table has no schedules, so every event keeps its place.",
 	"outbox.cascade":           "refuse: delete no outbox row if a foreign key or trigger would delete other rows with it. allow: delete those too.",
 
 	"routes": "Topics for events whose row has none. The first matching route applies. For example:\n" +
@@ -86,7 +86,7 @@ var docs = map[string]string{
 	"protect":                                "Field rules, applied before a payload is published or displayed.",
 	"protect.encryption_key_file":            "Keys for encrypt rules, from postrider keys create.",
 	"protect.hash_key_file":                  "Key for hash rules, from postrider keys create --hash.",
-	"protect.shared":                         "Under outboxes: add or replace. Whether an entry's protect.rules and record.headers.deny add to the shared ones. Unset replaces them, with a warning.",
+	"protect.shared":                         "Under outboxes: add or replace. Whether an entry's protect.rules and record.headers.deny add to the shared ones. Required if an entry would lose one.",
 	"protect.rules":                          "JSON paths to keep, drop, mask, hash or encrypt, per event type (\"*\" for all). For example:\n  - {event_type: OrderCreated, encrypt: [card.number], drop: [\"items[*].note\"]}",
 	"relay":                                  "Polling, publishing and retries.",
 	"relay.name":                             "This instance's name in locks and logs. Empty: the host name.",

@@ -72,7 +72,7 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 			return current.User, current.Passwd, replicationTLS(current)
 		},
 		Schema: l.catalog.schema, Name: l.catalog.name, Quoted: l.table, Types: map[string]string{},
-		Mapping: l.mapping, Warnings: l.mapping.Warnings(l.isInteger),
+		Mapping: l.mapping, Warnings: l.mapping.IDWarnings(),
 		SnapshotOf: func(ctx context.Context, scope sqlstore.Scope, opened func() error, each func(*relay.Event) error) error {
 			return l.snapshot(ctx, snapshotConfig(c, s, scope.Limit), l.snapshotQuery(scope), opened, each)
 		},

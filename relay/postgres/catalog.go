@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,6 +25,14 @@ type column struct {
 	identity  string // "a" always, "d" by default, ""
 	fallback  string // its default, or ""
 	canSelect bool
+	sequence  *sequence // behind its identity or default, or nil
+}
+
+func (c column) cachedSequence() string {
+	if c.sequence == nil || c.sequence.cache == 1 {
+		return ""
+	}
+	return c.sequence.named
 }
 
 // maxChars is the length of a varchar(n) or char(n), 0 without limit.
@@ -138,7 +145,7 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string, privileges ..
 	}
 	c.oid = *oid
 	for _, part := range []func(context.Context, *pgx.Conn) error{
-		c.readTable, c.readColumns, c.readIndexes, c.readChecks,
+		c.readTable, c.readColumns, c.readSequences, c.readIndexes, c.readChecks,
 	} {
 		if err := part(ctx, conn); err != nil {
 			return nil, fmt.Errorf("inspect table %s: %w", quoted, err)
@@ -178,22 +185,25 @@ func (c *catalog) readColumns(ctx context.Context, conn *pgx.Conn) (err error) {
 	return err
 }
 
-// readSequence finds the sequence behind a column's identity or default.
-func (c *catalog) readSequence(ctx context.Context, conn *pgx.Conn, column string) error {
-	var s sequence
-	err := conn.QueryRow(ctx, `SELECT s.seqrelid, s.seqcache, s.seqincrement, s.seqcycle, s.seqrelid::regclass::text
+func (c *catalog) readSequences(ctx context.Context, conn *pgx.Conn) error {
+	type numbered struct {
+		column string
+		sequence
+	}
+	fields := func(n *numbered) []any { return []any{&n.column, &n.oid, &n.cache, &n.increment, &n.cycle, &n.named} }
+	found, err := selectAll(ctx, conn, fields, `SELECT a.attname::text, s.seqrelid, s.seqcache, s.seqincrement, s.seqcycle, s.seqrelid::regclass::text
 		FROM pg_attribute a
 		LEFT JOIN pg_attrdef f ON f.adrelid = a.attrelid AND f.adnum = a.attnum
 		JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.refclassid = 'pg_class'::regclass
 				AND d.refobjid = a.attrelid AND d.refobjsubid = a.attnum AND d.deptype = 'i'
 			OR d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid AND d.refclassid = 'pg_class'::regclass
 		JOIN pg_sequence s ON s.seqrelid = CASE WHEN d.deptype = 'i' THEN d.objid ELSE d.refobjid END
-		WHERE a.attrelid = $1::oid AND a.attname = $2::text`, c.oid, column).
-		Scan(&s.oid, &s.cache, &s.increment, &s.cycle, &s.named)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return nil
+		WHERE a.attrelid = $1::oid`, c.oid)
+	for _, n := range found {
+		if i := slices.IndexFunc(c.columns, func(col column) bool { return col.name == n.column }); i >= 0 {
+			c.columns[i].sequence = &n.sequence
+		}
 	}
-	c.sequence = &s
 	return err
 }
 

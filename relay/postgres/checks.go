@@ -14,14 +14,13 @@ import (
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
-	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 // check makes the checks of a plain table that only PostgreSQL needs. Every problem is a *relay.SetupError.
 func (l *layout) check(ctx context.Context, conn *pgx.Conn) error {
 	return preflight.Run(ctx, []preflight.Check{
 		{ID: "table.row-security", Run: func() error { return l.checkRowSecurity(ctx, conn, l.Options.ReadOnly) }},
-		{ID: "table.ids", Run: func() error { return l.checkIDs(ctx, conn) }},
+		{ID: "table.ids", Run: l.checkIDs},
 		{ID: "table.index", RelayOnly: true, Run: l.checkOwn},
 		{ID: "table.time-zone", Run: func() error { return l.checkZone(ctx, conn) }},
 	})
@@ -92,7 +91,7 @@ func (l *layout) refusal(ctx context.Context, conn *pgx.Conn, c column, word str
 
 // checkIDs sees to it that ids give an order, and finds out whether ids that are missing can be known to be
 // pending: only when one sequence hands them out one by one.
-func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn) error {
+func (l *layout) checkIDs() error {
 	id, _ := l.catalog.column(l.cols.ID)
 	indexed := func(column string) bool {
 		return slices.ContainsFunc(l.catalog.indexes, func(x backend.Index) bool { return x.Columns[0] == column && !x.Partial })
@@ -101,9 +100,7 @@ func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn) error {
 		return l.usage(fmt.Sprintf("column %q (id) has no index", id.name), l.createIndex("UNIQUE INDEX", id.name))
 	}
 	l.statusIndex = l.cols.Status != "" && indexed(l.cols.Status)
-	if err := l.catalog.readSequence(ctx, conn, id.name); err != nil {
-		return fmt.Errorf("read the sequence of table %s: %w", l.table, err)
-	}
+	l.catalog.sequence = id.sequence
 	return l.chooseScan(id)
 }
 
@@ -132,13 +129,16 @@ func (l *layout) chooseScan(id column) error {
 	case s.increment != 1 || s.cycle:
 		why = fmt.Sprintf("sequence %s cycles or has an increment other than 1", s.named)
 	}
-	if l.gapless = why != ""; l.gapless && id.identity+id.fallback != "" { // The store warns of ids without a default.
-		l.warnings = append(l.warnings, mapping.AssignedIDWarning(id.name))
+	// A relay refuses a cached sequence, and ids without a default, with remedies of their own.
+	cached := id.cachedSequence() != ""
+	if l.gapless = why != ""; l.gapless && !cached && id.identity+id.fallback != "" {
+		l.warnings = append(l.warnings, fmt.Sprintf("events are ordered by column %q, whose values are not generated one at a time by the database, "+
+			"so ids assigned in blocks would reorder events; set outbox.order_by to the column that records the order", id.name))
 	}
 	switch {
 	case l.gapless && l.cols.Status == "": // every row is new
 		l.notice("%s: finding new rows with the index on %q, because %s", l.thing(), id.name, why)
-	case l.gapless && !l.statusIndex:
+	case l.gapless && !l.statusIndex && !cached:
 		return l.usage(why+", and there is no index for finding new rows", l.createIndex("INDEX", l.cols.Status, id.name))
 	case l.gapless:
 		l.notice("%s: finding new rows with the index on %q, because %s", l.thing(), l.cols.Status, why)

@@ -140,7 +140,7 @@ func (c *cli) fileProblems(loaded *config.Loaded) config.Problems {
 			}
 		}
 	}
-	return slices.Concat(encoder.FileProblems(outboxes), access.Problems(loaded), roster.CollidingIDs(loaded))
+	return slices.Concat(encoder.FileProblems(outboxes), access.Problems(loaded), roster.CollidingIDs(loaded), roster.UnchosenListeners(outboxes))
 }
 
 func (c *cli) printFindings(problems config.Problems) error {

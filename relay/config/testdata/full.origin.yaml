@@ -44,8 +44,8 @@ outbox:
     dead: GIVEN_UP                                # f.yaml:14:11
   time_zone: Asia/Shanghai                        # f.yaml:15:14
   schedule_margin: "1m"                           # default
-  order_by: ""                                    # default
-  event_id_prefix: ""                             # default
+  #order_by: ""                                   # default
+  #event_id_prefix: ""                            # default
   where: {}                                       # default
   on_sent: {}                                     # preset article-mysql
   cascade: refuse                                 # default
@@ -81,7 +81,7 @@ record:
     binary: bytes                                 # default
     decimal: precise                              # default
     time: adaptive                                # default
-  partitioner: murmur2                            # default
+  #partitioner: murmur2                           # default
   partition: ""                                   # default
   timestamp: ""                                   # default
   trace_context: ""                               # default
@@ -101,7 +101,7 @@ protect:
   encryption_key_file: ""                         # default
   hash_key_file: ""                               # default
   rules: []                                       # default
-  shared: ""                                      # default
+  #shared: ""                                     # default
 relay:
   #name: host-1                                   # default
   source: poll                                    # default

@@ -44,8 +44,8 @@ outbox:
     dead: GIVEN_UP
   time_zone: Asia/Shanghai
   schedule_margin: "1m"
-  order_by: ""
-  event_id_prefix: ""
+  #order_by: ""
+  #event_id_prefix: ""
   where: {}
   on_sent: {}
   cascade: refuse
@@ -81,7 +81,7 @@ record:
     binary: bytes
     decimal: precise
     time: adaptive
-  partitioner: murmur2
+  #partitioner: murmur2
   partition: ""
   timestamp: ""
   trace_context: ""
@@ -101,7 +101,7 @@ protect:
   encryption_key_file: ""
   hash_key_file: ""
   rules: []
-  shared: ""
+  #shared: ""
 relay:
   #name: host-1
   source: poll

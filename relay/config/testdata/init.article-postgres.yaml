@@ -64,12 +64,12 @@ outbox:
     #dead: DEAD
   # Time zone of timestamp columns that store none, such as Asia/Shanghai. Empty: the session's.
   #time_zone: ""
-  # In a mapped table, an event that is due more than this long after it was written is ordered by its due time.
+  # In a mapped table, an event that is due more than this long after it was written is ordered by its due time. Any other holds its key.
   # never: the table has no schedules, so every event keeps its place.
   #schedule_margin: "1m"
-  # Columns that order the events, or none. Empty: an integer id, otherwise created_at.
+  # Columns that order the events, or none. A first start needs it unless the database numbers the rows' ids.
   #order_by: ""
-  # Text put before every event ID. Set it if the IDs are numbers, which other outboxes also use.
+  # Text put before every event ID, or none. A first start needs it if the IDs are numbers, which other outboxes also use.
   #event_id_prefix: ""
   # Relay only the rows with these values, such as {tenant: [eu, us], deleted_at: null}.
   #where: {}
@@ -189,7 +189,7 @@ protect:
   # JSON paths to keep, drop, mask, hash or encrypt, per event type ("*" for all). For example:
   #   - {event_type: OrderCreated, encrypt: [card.number], drop: ["items[*].note"]}
   #rules: []
-  # Under outboxes: add or replace. Whether an entry's protect.rules and record.headers.deny add to the shared ones. Unset replaces them, with a warning.
+  # Under outboxes: add or replace. Whether an entry's protect.rules and record.headers.deny add to the shared ones. Required if an entry would lose one.
   #shared: ""
 
 # Polling, publishing and retries.

@@ -30,6 +30,8 @@ type Column struct {
 	Charset    string // MySQL
 	Generated  bool   // the database numbers it
 	AutoUpdate bool   // ON UPDATE CURRENT_TIMESTAMP
+	// CachedSequence is the quoted name of the sequence that numbers it, if each session takes a block of numbers (PostgreSQL).
+	CachedSequence string
 }
 
 // Index is a B-tree index of a Catalog.

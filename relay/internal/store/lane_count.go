@@ -2,11 +2,9 @@ package store
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -30,9 +28,4 @@ func controlTopic(ctx context.Context, cfg *Target) (topic kadm.TopicDetail) {
 		return err
 	})
 	return topic
-}
-
-// NeverRelayed reports whether Kafka says that the outbox has no control topic.
-func NeverRelayed(ctx context.Context, cfg *Target) bool {
-	return errors.Is(controlTopic(ctx, cfg).Err, kerr.UnknownTopicOrPartition)
 }

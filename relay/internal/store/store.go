@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc/pgwal"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/drivers"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
@@ -75,6 +76,7 @@ type Queue interface {
 	Notices() []string
 	Warnings() []string
 	Diagnoses() diagnosis.List
+	Refusals(ctx context.Context) ([]preflight.Refusal, error)
 	Identity(ctx context.Context) (string, error)
 	DiagnoseTimeZone(ctx context.Context, previous string) (found *diagnosis.Diagnosis, marker string, err error)
 }

@@ -60,9 +60,7 @@ func (s *Store) check(ctx context.Context, unresolved error, mapped bool) error 
 		}
 		return preflight.Join(c.problems...)
 	}
-	// SQLite's driver orders a plain table by rowid, whatever its id column is.
-	generated := func(column string) bool { return s.column(column).Generated || !mapped && s.RowIDs }
-	s.diagnoses.Warn(s.m.IDWarnings(func(column string) bool { return s.kind(column) == db.KindInteger }, generated)...)
+	s.diagnoses.Warn(s.m.IDWarnings()...)
 	if mapped {
 		s.checkMapped(c)
 	} else {

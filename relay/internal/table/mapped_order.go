@@ -81,13 +81,12 @@ func (s *Store) isCounter(name string) bool {
 }
 
 func (s *Store) orderAdvice(ctx context.Context) (advice db.OrderAdvice, err error) {
-	var names []string
 	for _, c := range s.Columns {
-		if names = append(names, c.Name); advice.Counter == "" && s.isCounter(c.Name) {
+		if advice.Counter == "" && s.isCounter(c.Name) {
 			advice.Counter = c.Name
 		}
 	}
-	if advice.Catalog, advice.Engine = mapping.CatalogOf(s.Table, names), s.Engine; s.Engine == outbox.Postgres {
+	if advice.Catalog, advice.Engine = s.catalog(), s.Engine; s.Engine == outbox.Postgres {
 		_, advice.Partitioned, err = s.scalar(ctx, db.PartitionedQuery(s.Table))
 	}
 	return advice, err

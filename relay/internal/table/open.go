@@ -146,13 +146,17 @@ func newStore(ctx context.Context, connect Connect, o relay.StoreOptions) (*Stor
 	return s, nil
 }
 
-// resolve matches the mapping against the table, and chooses the order and the tag.
-func (s *Store) resolve(ctx context.Context) (err error) {
+func (s *Store) catalog() mapping.Catalog {
 	var names []string
 	for _, c := range s.Columns {
 		names = append(names, c.Name)
 	}
-	catalog := mapping.CatalogOf(s.Table, names)
+	return mapping.CatalogOf(s.Table, names)
+}
+
+// resolve matches the mapping against the table, and chooses the order and the tag.
+func (s *Store) resolve(ctx context.Context) (err error) {
+	catalog := s.catalog()
 	catalog.Hidden = func(column string) error { // MySQL's catalog leaves out the columns that the user has no privilege on.
 		if err := s.checkReadable(ctx, []string{column}); relay.AsSetup(err) != nil {
 			return err

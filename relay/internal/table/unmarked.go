@@ -19,10 +19,7 @@ type Unmarked struct{ s *Store }
 
 // OpenUnmarked connects and resolves the mapping. It needs only the SELECT privilege.
 func OpenUnmarked(ctx context.Context, connect Connect, o relay.StoreOptions) (_ *Unmarked, err error) {
-	c := &o.Table.Columns
-	mapping.MakeOptional(&c.RetryCount, &c.NextRetryAt, &c.LastError, &c.UpdatedAt, &c.SentAt, &c.KafkaTopic, &c.KafkaPartition, &c.KafkaOffset)
-	o.ReadOnly, o.Claim = true, relay.ClaimSingle
-	s, err := newStore(ctx, connect, o)
+	s, err := newUnmarked(ctx, connect, o)
 	if err != nil {
 		return nil, err
 	}
@@ -39,6 +36,14 @@ func OpenUnmarked(ctx context.Context, connect Connect, o relay.StoreOptions) (_
 		s.idIndex = s.sql.ForceIndex(index.Name)
 	}
 	return &Unmarked{s}, nil
+}
+
+// newUnmarked is newStore for a table that may lack the columns which only a polling relay writes.
+func newUnmarked(ctx context.Context, connect Connect, o relay.StoreOptions) (*Store, error) {
+	c := &o.Table.Columns
+	mapping.MakeOptional(&c.RetryCount, &c.NextRetryAt, &c.LastError, &c.UpdatedAt, &c.SentAt, &c.KafkaTopic, &c.KafkaPartition, &c.KafkaOffset)
+	o.ReadOnly, o.Claim = true, relay.ClaimSingle
+	return newStore(ctx, connect, o)
 }
 
 // learnColumns forgets the status values and columns that only a polling relay would have to refuse.

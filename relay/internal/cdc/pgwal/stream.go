@@ -45,7 +45,7 @@ func (l *walLog) Open(ctx context.Context, after cdc.Position) (cdc.Stream, erro
 	if err != nil {
 		return nil, err
 	}
-	for _, warning := range t.Mapping.Warnings(t.Integer) {
+	for _, warning := range t.Mapping.IDWarnings() {
 		l.options.Logger.Warn("outbox table warning", "warning", warning)
 	}
 	var c *session

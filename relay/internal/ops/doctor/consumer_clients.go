@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/placement"
 )
 
 const idClient = "kafka.consumer-client"
@@ -35,7 +36,7 @@ var faultyClients = []faultyClient{
 }
 
 // consumerClients warns of connected consumers that the relay's transactions would break.
-func (d *doctor) consumerClients(ctx context.Context, client *kgo.Client, topics []takeoverTopic) error {
+func (d *doctor) consumerClients(ctx context.Context, client *kgo.Client, topics []placement.Topic) error {
 	if len(topics) == 0 {
 		return nil
 	}
@@ -69,7 +70,7 @@ func (d *doctor) consumerClients(ctx context.Context, client *kgo.Client, topics
 	return listErr
 }
 
-func (d *doctor) reportClient(g ops.ConsumerGroup, members []kadm.DescribedGroupMember, faulty faultyClient, topics []takeoverTopic) {
+func (d *doctor) reportClient(g ops.ConsumerGroup, members []kadm.DescribedGroupMember, faulty faultyClient, topics []placement.Topic) {
 	var read []string
 	for _, m := range members {
 		switch joined, isConsumer := m.Join.AsConsumer(); {
@@ -82,19 +83,19 @@ func (d *doctor) reportClient(g ops.ConsumerGroup, members []kadm.DescribedGroup
 			d.Skip("a group is rebalancing, so its topics are unknown; run doctor again", idClient)
 		}
 	}
-	i := slices.IndexFunc(topics, func(t takeoverTopic) bool { return slices.Contains(read, t.name) })
+	i := slices.IndexFunc(topics, func(t placement.Topic) bool { return slices.Contains(read, t.Name) })
 	if i < 0 {
 		return
 	}
-	evidence := fmt.Sprintf("group %.255q reads topic %s with a client that identifies itself as %s", g.Name, topics[i].name, faulty.name)
+	evidence := fmt.Sprintf("group %.255q reads topic %s with a client that identifies itself as %s", g.Name, topics[i].Name, faulty.name)
 	if faulty.fix == "" {
-		d.Skip(evidence+"; check which one is installed"+topics[i].caveat(), idClient)
+		d.Skip(evidence+"; check which one is installed"+topics[i].Caveat(), idClient)
 		return
 	}
 	fix := faulty.fix
 	if !d.Config.LogOnly() {
 		fix += "\nor set relay.delivery: at-least-once, which uses no transactions; a crash can then repeat events"
 	}
-	d.Warn(idClient, evidence+"; it can deliver aborted records and transaction markers as events"+topics[i].caveat(),
+	d.Warn(idClient, evidence+"; it can deliver aborted records and transaction markers as events"+topics[i].Caveat(),
 		fix+"\nfor a workaround in the consumer, see docs/consume/other-clients.md")
 }

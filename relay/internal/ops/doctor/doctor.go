@@ -109,7 +109,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 	}
 	d.check(ctx, "inbox.waiting", d.withKafka(d.consumers))
 	if !o.InboxOnly {
-		d.check(ctx, idPartitioner, d.withKafka(d.takeover))
+		d.check(ctx, preflight.MovingKeys, d.withKafka(d.takeover))
 	}
 	if d.store != nil {
 		d.Invocation.NoErrors = !d.store.SQL().StoresErrors()
@@ -127,6 +127,7 @@ func (d *doctor) outbox(ctx context.Context) {
 		d.check(ctx, "log.setup", d.logSetup)
 		d.check(ctx, "log.setup", d.slotLimits)
 	}
+	d.check(ctx, "table.open", d.refusals)
 	d.check(ctx, "events.unknown-status", d.leftState)
 	if d.store == nil {
 		d.Skip("the table cannot be inspected yet", "table.*", "events.*", "duplicates.*", "order.*", "outbox.*")

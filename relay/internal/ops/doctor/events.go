@@ -185,7 +185,10 @@ func (d *doctor) unknownStatus(ctx context.Context) error {
 
 // leftState predicts that the first relay will refuse to start.
 func (d *doctor) leftState(ctx context.Context) error {
-	if d.store == nil && !d.Config.LogOnly() || d.Config.Outbox.Preset != "none" || !store.NeverRelayed(ctx, d.Config) {
+	if d.store == nil && !d.Config.LogOnly() || d.Config.Outbox.Preset != "none" {
+		return nil
+	}
+	if first, _ := store.FirstStart(ctx, d.Config); !first { // The checks of Kafka report its errors.
 		return nil
 	}
 	refusal, err := ops.LeftState(ctx, d.Config, d.store)

@@ -31,6 +31,14 @@ func (d *doctor) openStore(ctx context.Context) error {
 	return err
 }
 
+func (d *doctor) refusals(ctx context.Context) error {
+	refusals, err := store.Refusals(ctx, d.Config, d.box)
+	for _, r := range refusals {
+		d.Add(r.ID, r.Describe(), r.Err.Fix)
+	}
+	return err
+}
+
 // withTableGrant replaces a refused connection's GRANT with the relay's, which names the table and what it needs.
 func (d *doctor) withTableGrant(ctx context.Context, refused error) error {
 	if _, hidden := errors.AsType[*db.HiddenError](refused); !hidden || d.InboxOnly {

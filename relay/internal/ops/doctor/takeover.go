@@ -12,27 +12,13 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/placement"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
-const nameTopic = "to check a topic, add --set topic=NAME to this command"
-
-// takeoverTopic is an existing topic whose consumers could notice a change of producer.
-type takeoverTopic struct {
-	name       string
-	partitions int32
-	assumed    bool // It fits a template, but may be another outbox's.
-}
-
-func (t takeoverTopic) caveat() string {
-	if t.assumed {
-		return "; the topic fits this outbox's template, but no row shows that it is this outbox's"
-	}
-	return ""
-}
-
-// takeover returns no error, because its checks must not change the exit code.
+// takeover returns no error, because a check that cannot run must not change the exit code.
 func (d *doctor) takeover(ctx context.Context, client *kgo.Client) error {
 	keys, clients := !d.Periodic && d.Config.Record.Partition == "", d.Config.Relay.Delivery == config.ExactlyOnce
 	if !keys && !clients {
@@ -44,8 +30,8 @@ func (d *doctor) takeover(ctx context.Context, client *kgo.Client) error {
 		d.skipOnError(idClient, d.consumerClients(ctx, client, topics))
 	}
 	if keys {
-		d.skipOnError(idPartitioner, err)
-		d.skipOnError(idPartitioner, d.keyPlacement(ctx, client, topics))
+		d.skipOnError(preflight.MovingKeys, err)
+		d.skipOnError(preflight.MovingKeys, placement.Check{Report: d.Report, Config: d.Config, Rows: d.seen}.Run(ctx, client, topics))
 	}
 	return nil
 }
@@ -57,14 +43,14 @@ func (d *doctor) skipOnError(id string, err error) {
 }
 
 // takeoverTopics returns the known topics first. With an error, it returns those that it could find.
-func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics []takeoverTopic, err error) {
+func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics []placement.Topic, err error) {
 	existing, err := admin.ListTopics(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list topics: %w", err)
 	}
 	add := func(name string, assumed bool) {
 		if n := len(existing[name].Partitions); n > 0 {
-			topics = append(topics, takeoverTopic{name, int32(n), assumed})
+			topics = append(topics, placement.Topic{Name: name, Partitions: int32(n), Assumed: assumed})
 			delete(existing, name)
 		}
 	}
@@ -91,7 +77,7 @@ func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics
 		}
 	}
 	if templates && !hasRows && len(topics) == known {
-		err = fmt.Errorf("no row shows which topics the events go to; %s", nameTopic)
+		err = fmt.Errorf("no row shows which topics the events go to; %s", placement.NameTopic)
 	}
 	return topics, err
 }

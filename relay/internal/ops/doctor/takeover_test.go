@@ -103,7 +103,6 @@ func (c *cutover) report() *preflight.Report {
 	d.Watcher = waits.NewWatcher(c.Config)
 	require.NoError(c, d.withKafka(d.consumers)(c.Context()))
 	require.NoError(c, d.withKafka(d.takeover)(c.Context()))
-	require.Empty(c, d.Findings)
 	require.NotContains(c, fmt.Sprint(d.Report), "secret")
 	return d.Report
 }
@@ -111,8 +110,18 @@ func (c *cutover) report() *preflight.Report {
 func (c *cutover) note() string {
 	r := c.report()
 	require.Len(c, r.Notes, 1)
+	require.Empty(c, r.Findings)
 	require.Empty(c, r.Skipped)
 	return fmt.Sprint(r.Notes[0])
+}
+
+// finding is what makes a first start fail.
+func (c *cutover) finding() string {
+	r := c.report()
+	require.Len(c, r.Findings, 1)
+	require.Empty(c, r.Notes)
+	require.Empty(c, r.Skipped)
+	return fmt.Sprint(r.Findings[0])
 }
 
 func (c *cutover) requireSilence() { require.Equal(c, preflight.NewReport(), c.report()) }
@@ -128,6 +137,8 @@ func TestPartitionerThatFitsEveryKeyIsRecommended(t *testing.T) {
 			for _, ours := range partitioner.All {
 				if c.Config.Record.Partitioner = string(ours); ours == theirs {
 					c.requireSilence()
+				} else if ours == partitioner.Murmur2 {
+					require.Contains(t, c.finding(), "set record.partitioner: "+theirs)
 				} else {
 					require.Contains(t, c.note(), "set record.partitioner: "+theirs)
 				}
@@ -168,9 +179,13 @@ func TestNoPartitionerIsRecommendedOnDoubtfulEvidence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCutover(t, "admin")
 			test.write(c)
-			note := c.note()
-			require.Contains(t, note, test.want)
-			require.NotContains(t, note, "set record.partitioner")
+			report := c.note
+			if test.want == "too few" || name == "topics disagree" { // Another partitioner fits, so somebody has to choose.
+				report = c.finding
+			}
+			text := report()
+			require.Contains(t, text, test.want)
+			require.NotRegexp(t, "set record.partitioner: (crc32|fnv1a)", text)
 		})
 	}
 }
@@ -188,7 +203,7 @@ func TestSampleIgnoresMarkersAndUncommittedOrKeylessRecords(t *testing.T) {
 	require.NoError(t, c.producer.EndTransaction(t.Context(), kgo.TryAbort))
 	require.NoError(t, c.producer.BeginTransaction())
 	c.write(orders, 50, fnv1a)
-	require.Contains(t, c.note(), "of 40 sampled keys to another partition; crc32 fits them all")
+	require.Contains(t, c.finding(), "of 40 sampled keys to another partition; crc32 fits them all")
 }
 
 func TestSampleOfLargeRecordsKeepsTheNewest(t *testing.T) {
@@ -198,12 +213,12 @@ func TestSampleOfLargeRecordsKeepsTheNewest(t *testing.T) {
 	c.write(orders, 3, murmur2)
 	fetches := c.count(kmsg.Fetch)
 	require.Contains(t, c.note(), "no partitioner fits")
-	require.LessOrEqual(t, int(fetches.Load()), sampleBytes/len(c.value)+2)
+	require.LessOrEqual(t, int(fetches.Load()), 16<<20/len(c.value)+2)
 }
 
 func TestTopicsBeyondTheSampleAreListedAsSkipped(t *testing.T) {
 	c := newCutover(t, "admin")
-	for i := range sampleTopics - 1 {
+	for i := range 19 {
 		_, err := kadm.NewClient(c.producer).CreateTopic(t.Context(), 2, 1, nil, fmt.Sprint(i, "-events"))
 		require.NoError(t, err)
 	}
@@ -236,7 +251,7 @@ func TestExplicitPartitionOfAnotherTopicHidesNothing(t *testing.T) {
 	c.write(orders, 30, crc32)
 	c.Config.Routes = []config.Route{{Topic: relay.DefaultTopic, Partition: new(int32)}}
 	c.Config.Routes[0].Match.AggregateType = "User"
-	require.Contains(t, c.note(), "crc32 fits")
+	require.Contains(t, c.finding(), "crc32 fits")
 }
 
 func TestTemplateChoosesTopicsOnlyWhereRowsCannot(t *testing.T) {
@@ -253,7 +268,7 @@ func TestTemplateChoosesTopicsOnlyWhereRowsCannot(t *testing.T) {
 
 	c.OwnTopicsOnly, c.rows, c.Config.Topic = false, nil, "${aggregate_type}"
 	r := c.report()
-	require.Empty(t, r.Notes)
+	require.Empty(t, append(r.Notes, r.Findings...))
 	require.Contains(t, fmt.Sprint(r.Skipped), "--set topic=NAME")
 }
 
@@ -267,7 +282,7 @@ func TestRelaysACLsSkipTheSampleWithoutADeniedRequest(t *testing.T) {
 	c.join("billing", kafkaGo, orders)
 	fetches, describes := c.count(kmsg.Fetch), c.count(kmsg.DescribeGroups)
 	r := c.report()
-	require.Empty(t, r.Notes)
+	require.Empty(t, append(r.Notes, r.Findings...))
 	require.Len(t, r.Skipped, 1)
 	require.Contains(t, r.Skipped[0].Reason, "lacks Read on "+orders)
 	require.Zero(t, fetches.Load()+describes.Load())
@@ -343,6 +358,7 @@ func TestReceiptsOutweighAnotherProducersKeys(t *testing.T) {
 		for _, key := range []string{"a", "b", "c"} {
 			c.rows = append(c.rows, relay.EventRow{Event: relay.Event{Key: &key}, Receipt: &relay.Receipt{Partition: sentWith.Of([]byte(key), 6)}})
 		}
-		require.Contains(t, c.note(), want)
+		report := map[partitioner.Name]func() string{partitioner.Murmur2: c.note, partitioner.CRC32: c.finding}[sentWith]
+		require.Contains(t, report(), want)
 	}
 }

@@ -16,6 +16,13 @@ func (p *previewer) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	refusals, err := store.Refusals(ctx, p.cfg, nil)
+	if err != nil {
+		return err
+	}
+	for _, r := range refusals {
+		p.note(r.Describe() + "; see postrider doctor")
+	}
 	if !stored {
 		return p.readSnapshot(ctx)
 	}

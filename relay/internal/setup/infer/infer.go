@@ -97,6 +97,7 @@ func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 		events := in.events(m)
 		in.checkKey(m, events)
 		in.checkEmptyKeys(m)
+		in.checkJavaObjects(events)
 		in.contentType(cfg, m, events)
 		if !in.undecided {
 			in.checkSchedule(ctx, in.selected(m.Where))

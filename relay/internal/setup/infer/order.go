@@ -104,8 +104,7 @@ func (in *inference) order(id []*column, created *column) ([]*column, string) {
 	case len(sequence) > 0:
 		return sequence[:1], "named like a sequence number"
 	case numeric:
-		in.warn("the application assigns %s, and there is no creation time; events are in order only if it assigns ascending values", listOf(id))
-		return id, "an integer key"
+		return id, "an integer key, which the application assigns"
 	case len(id) == 1 && in.sampled > 0 && every(id[0].values, sortableID.MatchString):
 		return id, "the sampled ids are UUIDv7 or ULID, which sort by time"
 	}
@@ -134,11 +133,36 @@ func (in *inference) orderBy(ctx context.Context, id, order []*column, evidence 
 		in.ask("no column gives the order in which rows were written",
 			"add --set outbox.order_by=COLUMN, or --set outbox.order_by=none to publish in any order",
 			"or, "+in.orderRemedy(ctx),
-			"or read the change log, which is in commit order: --set relay.source=tail --set relay.after_send=leave")
-	case len(id) == 1 && isInteger(id[0]) && slices.Equal(in.listed(columnKeys+"id"), order): // the default
-	default:
+			in.logRemedy())
+	case len(id) == 1 && isInteger(id[0]) && slices.Equal(in.listed(columnKeys+"id"), order) && (id[0].serial || in.value("relay.claim") == "rows"): // the default
+	case in.logOnly() || in.recordsOrder(ctx, id, order):
 		in.set("outbox.order_by", listOf(order), evidence)
+	default:
+		in.ask("no column records the order in which rows were written; the nearest is "+listOf(order)+" ("+evidence+")",
+			in.orderRemedy(ctx), in.logRemedy(),
+			"or, to accept that events of one key are reordered if they are equal in it or come from different hosts, add "+setFlag("outbox.order_by", listOf(order)),
+			"or, if order does not matter, add --set outbox.order_by=none")
+		in.set("outbox.order_by", listOf(order), evidence) // so that the later checks ask nothing more about it
 	}
+}
+
+func (in *inference) logRemedy() string {
+	if in.dialect == outbox.SQLite {
+		return ""
+	}
+	return "or read the change log, which is in commit order: --set relay.source=tail --set relay.after_send=leave"
+}
+
+// recordsOrder is false for a time alone, and for ids that the application assigns.
+func (in *inference) recordsOrder(ctx context.Context, id, order []*column) bool {
+	if len(order) == 1 && isTime(order[0]) {
+		return in.hasRowID(ctx) // It breaks ties, and one host's clock gives the times.
+	}
+	return order[0].serial || order[0].sqlType == "xid8" || !slices.Equal(id, order)
+}
+
+func (in *inference) hasRowID(ctx context.Context) bool {
+	return in.dialect == outbox.SQLite && in.list(ctx, "SELECT 1 FROM pragma_table_list(?) WHERE wr", in.name) == nil
 }
 
 var fraction = regexp.MustCompile(`:\d\d(\.\d+)`)

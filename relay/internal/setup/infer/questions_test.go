@@ -187,7 +187,8 @@ func TestPlainTablesWithHistoryAskNothing(t *testing.T) {
 
 func TestMarkerInTheKeyStaysOutOfTheEventID(t *testing.T) {
 	t.Parallel()
-	result, err := fromSQL(t, "outbox", "CREATE TABLE outbox (id INT NOT NULL, published BOOL NOT NULL, payload TEXT, PRIMARY KEY (id, published))", "topic=orders")
+	result, err := fromSQL(t, "outbox", "CREATE TABLE outbox (id INT NOT NULL, published BOOL NOT NULL, payload TEXT, PRIMARY KEY (id, published))",
+		"topic=orders", "outbox.order_by=id")
 	require.NoError(t, err)
 	outbox := load(t, result.YAML).Outbox
 	require.Equal(t, []string{"id, published", "id", "id"}, []string{outbox.Columns.ID, outbox.Columns.EventID, outbox.OrderBy})

@@ -140,7 +140,7 @@ func (in *inference) eventID(id []*column) {
 
 // prefix keeps consumers from taking the events of two tables for duplicates of each other.
 func (in *inference) prefix(ctx context.Context, m *mapping.Mapping) {
-	if m.Table.EventIDPrefix != "" || m.Table.Own || m.GlobalIDs() {
+	if in.value("outbox.event_id_prefix") != "" || m.Table.Own || m.GlobalIDs() {
 		return
 	}
 	for _, i := range m.InputsOf(mapping.EventID) {

@@ -1,6 +1,7 @@
 package infer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -27,7 +28,7 @@ var (
 // selection decides which rows are the relay's. It adds to the conditions that the user gave.
 func (in *inference) selection(ctx context.Context) {
 	given, _ := in.setting("outbox.where").(map[string]any)
-	if in.has("outbox.where") && len(given) == 0 {
+	if in.askListener(ctx) || in.has("outbox.where") && len(given) == 0 {
 		return
 	}
 	where := map[string]any{}
@@ -47,6 +48,19 @@ func (in *inference) selection(ctx context.Context) {
 	evidence := "by the names and values of " + strings.Join(slices.Sorted(maps.Keys(where)), ", ") + ", the other rows are withdrawn or not for Kafka"
 	maps.Copy(where, given)
 	in.Settings = append(filter(in.Settings, func(s Setting) bool { return s.Key != "outbox.where" }), Setting{"outbox.where", where, evidence})
+}
+
+// askListener asks which of Spring Modulith's listeners the relay replaces, unless the user has said. Even the only one that has
+// rows may not be Kafka's.
+func (in *inference) askListener(ctx context.Context) bool {
+	if _, m, err := in.resolve(true); err != nil || !mapping.CatalogOf(in.Table, names(in.columns)).IsModulith() || !mapping.IgnoresListeners(m.Table) {
+		return false
+	}
+	c := in.column(mapping.ListenerColumn)
+	seen := in.list(ctx, fmt.Sprintf("SELECT DISTINCT %s FROM %s ORDER BY 1 LIMIT %d", in.statusText(c), in.quoted(), maxTargets))
+	in.askFirst(mapping.ListenersCause+" ("+c.name+": "+cmp.Or(strings.Join(seen, ", "), "no rows")+")",
+		"add "+in.whereFlag(c, []any{"VALUE"})+", naming the listener that sends events to Kafka")
+	return true
 }
 
 // unset returns the values of a time or flag that is not set, as outbox.where takes them, or nil if they are unclear.

@@ -26,7 +26,7 @@ func (in *inference) checkTies(ctx context.Context, cfg *config.Loaded, m *mappi
 	switch {
 	case order == nil, m.Unordered, every(mapEach(m.ID, in.column), isInteger):
 	case cfg.LogOnly() && cfg.Relay.Snapshot == config.SnapshotNever:
-	case in.dialect == outbox.SQLite && in.list(ctx, "SELECT 1 FROM pragma_table_list(?) WHERE wr", in.name) == nil: // The rowid decides.
+	case in.hasRowID(ctx): // The rowid decides.
 	case order[0].serial:
 		if created != nil && !slices.Contains(m.ID, order[0].name) {
 			in.checkAddedCounter(ctx, m, order[0], created)

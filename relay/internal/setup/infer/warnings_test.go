@@ -65,5 +65,5 @@ func TestTiesMatterOnSQLiteOnlyWithoutARowID(t *testing.T) {
 	const table = "CREATE TABLE outbox (id TEXT PRIMARY KEY, key TEXT, payload TEXT, sent BOOL, created_at DATETIME)"
 	const rows = "; INSERT INTO outbox VALUES ('b', 'k', '{}', 0, " + someTime + "), ('a', 'k', '{}', 0, " + someTime + ")"
 	require.NotContains(t, warningsFor(t, table+rows), "order is unknown")
-	require.Contains(t, warningsFor(t, table+" WITHOUT ROWID"+rows), "set outbox.order_by to a sequence number")
+	require.Contains(t, warningsFor(t, table+" WITHOUT ROWID"+rows, "outbox.order_by=created_at"), "set outbox.order_by to a sequence number")
 }

@@ -129,8 +129,3 @@ func (l *Log) SnapshotOrder(integer func(column string) bool) (columns []string,
 	}
 	return columns, false
 }
-
-// Warnings omits those about order, which comes from the log.
-func (l *Log) Warnings(integer func(column string) bool) []string {
-	return l.IDWarnings(integer, func(string) bool { return true })
-}

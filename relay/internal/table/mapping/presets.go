@@ -22,6 +22,7 @@ type Preset struct {
 	Columns      relay.Columns
 	States       relay.States
 	OrderBy      string
+	HasOrder     bool // The default order is the framework's own, although the table may not record it exactly.
 	OnSent       relay.ColumnValues
 }
 
@@ -91,7 +92,8 @@ var Presets = map[string]Preset{
 			ID: "id", EventID: "id", EventType: "event_type", Payload: "serialized_event",
 			CreatedAt: "publication_date", SentAt: "completion_date",
 		},
-		OnSent: `{"status?":["COMPLETED"]}`,
+		OnSent:   `{"status?":["COMPLETED"]}`,
+		HasOrder: true,
 	},
 	// With database-generated ids, the table has a dbid and leaves id empty.
 	"eventuate": {
@@ -102,7 +104,8 @@ var Presets = map[string]Preset{
 			MessageKey: "coalesce(headers$.PARTITION_ID, id, dbid?)", Payload: "payload", Headers: "headers",
 			Status: "published", CreatedAt: "creation_time",
 		},
-		States: relay.States{New: "0", Sent: "1"},
+		States:   relay.States{New: "0", Sent: "1"},
+		HasOrder: true,
 	},
 }
 

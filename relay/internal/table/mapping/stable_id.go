@@ -52,8 +52,8 @@ func (m *Mapping) idColumn(s *source, columns []string) string {
 	return ""
 }
 
-// retryIDWarning is for an event id that changes only after a failure, which is no reason to refuse the table.
-func (m *Mapping) retryIDWarning() []string {
+// IDWarnings reports an event id that changes only after a failure, which is no reason to refuse the table.
+func (m *Mapping) IDWarnings() []string {
 	column := m.idColumn(m.sources[EventID], []string{m.Columns.RetryCount, m.Columns.NextRetryAt, m.Columns.LastError})
 	if column == "" {
 		return nil

@@ -73,6 +73,5 @@ func TestEventIDMayComeFromADocumentThatMarkingClears(t *testing.T) {
 func TestEventIDThatRetriesChangeIsReported(t *testing.T) {
 	m, err := resolveIDs(relay.Table{Columns: relay.Columns{ID: "uid, changed", SentAt: "sent", NextRetryAt: "changed"}})
 	require.NoError(t, err)
-	never := func(string) bool { return false }
-	require.Contains(t, strings.Join(m.IDWarnings(never, never), "\n"), `column "changed"`)
+	require.Contains(t, strings.Join(m.IDWarnings(), "\n"), `column "changed"`)
 }

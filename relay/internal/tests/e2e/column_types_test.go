@@ -30,11 +30,12 @@ func inClaimModes(t *testing.T, servers []string, f func(t *testing.T, r *rig)) 
 
 func TestColumns_UnsignedIDsAndAutoUpdatedTimes(t *testing.T) {
 	inClaimModes(t, []string{onMySQL, onMariaDB}, func(t *testing.T, r *rig) {
-		r.legacyTable("id BIGINT UNSIGNED PRIMARY KEY, aggregate_id VARCHAR(9) DEFAULT 'k', payload TEXT, headers TEXT, last_error TEXT, " +
+		r.set("outbox.event_id_prefix", "none")
+		r.legacyTable("id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY, aggregate_id VARCHAR(9) DEFAULT 'k', payload TEXT, headers TEXT, last_error TEXT, " +
 			"created_at DATETIME DEFAULT '2024-01-01' ON UPDATE CURRENT_TIMESTAMP, " + legacyState)
 		ids := []string{"0", "9223372036854775807", "9223372036854775808", "18446744073709551610", "18446744073709551615"}
 		for _, id := range ids {
-			r.exec("INSERT INTO outbox_events (id) VALUES (" + id + ")")
+			r.exec("SET sql_mode = CONCAT(@@sql_mode, ',NO_AUTO_VALUE_ON_ZERO'); INSERT INTO outbox_events (id) VALUES (" + id + ")")
 		}
 		const retried, discarded = "18446744073709551611", "18446744073709551612"
 		r.exec("INSERT INTO outbox_events (id, aggregate_id, headers) VALUES (" + retried + ", 'a', '?'), (" + discarded + ", 'b', '?')")
@@ -124,6 +125,7 @@ func TestColumns_WarnsOfWriterInAnotherZone(t *testing.T) {
 func TestColumns_WarnsOfLossyCharacterSet(t *testing.T) {
 	onlyOn(t, []string{onMySQL, onMariaDB}, func(t *testing.T, r *rig) {
 		r.legacyTable("id SERIAL, payload VARCHAR(99) CHARACTER SET utf8mb3 NOT NULL DEFAULT 'é', " + legacyState)
+		r.set("outbox.event_id_prefix", "none")
 		r.exec("INSERT INTO outbox_events () VALUES ()")
 		r.followAdvice(r.drainLog(), `\"payload\" has character set utf8mb3`)
 		r.exec("INSERT INTO outbox_events (payload) VALUES ('😀'), (DEFAULT)")

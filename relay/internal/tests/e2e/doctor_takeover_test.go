@@ -26,9 +26,10 @@ func (r *rig) publishWithCRC32() {
 func (r *rig) partitionerNote() string {
 	r.t.Helper()
 	report, _, _ := r.diagnose()
-	i := slices.IndexFunc(report.Notes, func(f preflight.Finding) bool { return f.ID == "order.partitioner" })
+	all := append(report.Findings, report.Notes...)
+	i := slices.IndexFunc(all, func(f preflight.Finding) bool { return f.ID == "order.partitioner" })
 	require.NotEqual(r.t, -1, i, "%+v", report)
-	return report.Notes[i].Evidence
+	return all[i].Evidence
 }
 
 func TestDoctor_NotesMovingKeysBeforeAndAfterATakeover(t *testing.T) {
@@ -37,9 +38,9 @@ func TestDoctor_NotesMovingKeysBeforeAndAfterATakeover(t *testing.T) {
 	r.publishWithCRC32()
 	require.Contains(t, r.partitionerNote(), "crc32 fits them all", "before schema apply")
 	r.ownTable()
-	r.finds("")
+	r.finds("order.partitioner")
 	r.insert(40, 40)
-	r.ok("run", "--until-drained")
+	r.ok("run", "--until-drained", "--set", "record.partitioner=murmur2")
 	r.set("topic", "${aggregate_type}")
 	r.exec("UPDATE outbox_events SET topic = '" + r.name + "'")
 	require.Contains(t, r.partitionerNote(), "moved already")

@@ -113,7 +113,7 @@ func TestDryRunOfAMappedTableNeedsNoCompanion(t *testing.T) {
 		}
 		r.exec("UPDATE messages SET processed_on = occurred_on WHERE id = 'm9'")
 		for key, value := range map[string]string{
-			"preset": "none", "table": r.table, "event_id_prefix": "shop-", "columns.id": "id", "columns.payload": "content",
+			"preset": "none", "table": r.table, "event_id_prefix": "shop-", "order_by": "occurred_on", "columns.id": "id", "columns.payload": "content",
 			"columns.message_key": "content$.key", "columns.topic": "content$.to", "columns.created_at": "occurred_on", "columns.sent_at": "processed_on",
 		} {
 			r.set("outbox."+key, value)

@@ -61,10 +61,18 @@ func (p publicTable) answers(r *rig) (flags []string) {
 	return flags
 }
 
-// initFromTable returns the report of config init, and its settings by the last part of their keys.
+var nearestOrder = regexp.MustCompile(`to accept that events .* --set '?(outbox.order_by=[^'\n]*)`)
+
+// initFromTable returns the report of config init, and its settings by the last part of their keys. If the command asks about
+// the order, the answer is the column that it suggests.
 func (r *rig) initFromTable(file, table string, args ...string) (result infer.Result, settings map[string]string) {
 	r.t.Helper()
-	out := r.ok(append([]string{"config", "init", file, "--from-table", table, "-o", "json"}, args...)...)
+	args = append([]string{"config", "init", file, "--from-table", table, "-o", "json"}, args...)
+	out, stderr, code := r.run(args...)
+	if order := nearestOrder.FindStringSubmatch(stderr); order != nil {
+		out, stderr, code = r.run(append(args, "--set", order[1])...)
+	}
+	require.Zero(r.t, code, stderr)
 	require.NoError(r.t, json.Unmarshal([]byte(out), &result))
 	settings = map[string]string{}
 	for _, s := range result.Settings {
@@ -94,6 +102,9 @@ func TestFromTable_PublicTablesRelayWithoutEdits(t *testing.T) {
 			result, settings := r.initFromTable("postrider.yaml", p.Table, p.answers(r)...)
 			for key, want := range p.Want {
 				require.Equal(t, want, settings[key], "%s in\n%s", key, result.YAML)
+			}
+			if regexp.MustCompile(`(?i)serial|auto_?increment|identity`).MatchString(p.Columns) {
+				require.NotRegexp(t, "order_by:.*given by", result.YAML, "a column that the database numbers needs no question")
 			}
 			require.Equal(t, []int64{6, sent, 0}, []int64{result.Pending, result.Sent, result.Other})
 
@@ -142,6 +153,8 @@ func TestFromTable_MatchesTheWrittenMappings(t *testing.T) {
 		var asks []string
 		if d.After == "" {
 			asks = []string{"relay.after_send=delete"}
+		} else if d.Name == "spring-modulith" {
+			asks = []string{"outbox.where={listener_id: kafka}"}
 		}
 		_, settings := r.initFromTable("postrider.yaml", d.Table, publicTable{Table: d.Table, Asks: asks}.answers(r)...)
 		r.set("config", "postrider.yaml")

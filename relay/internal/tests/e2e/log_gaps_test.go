@@ -121,7 +121,7 @@ func TestHiddenColumnsAndVersioningAreRelayedInEveryMode(t *testing.T) {
 				r := newRig(t, c.server)
 				r.exec(c.ddl)
 				for key, value := range map[string]string{"preset": "none", "table": r.table, "columns.id": c.id, "columns.payload": "payload",
-					"columns.message_key": "k", "columns.sent_at": "sent_at"} {
+					"columns.message_key": "k", "columns.sent_at": "sent_at", "event_id_prefix": "none"} {
 					r.set("outbox."+key, value)
 				}
 				if mode == "leave" {

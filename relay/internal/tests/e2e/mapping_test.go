@@ -24,7 +24,7 @@ func TestMapping_EventIDPrefix(t *testing.T) {
 				}
 				r.legacyTable(id + ", " + columns + "aggregate_id VARCHAR(9) DEFAULT 'k', payload TEXT, " + legacyState)
 				if columns == "" {
-					require.Contains(t, r.drainLog(), "set outbox.event_id_prefix")
+					require.Contains(t, r.refusedStart(), "set outbox.event_id_prefix")
 				}
 				r.set("outbox.event_id_prefix", prefix)
 				r.exec("INSERT INTO outbox_events (id, payload, status, retry_count) VALUES (2, '{}', 'DEAD', 1)")
@@ -44,7 +44,7 @@ func TestMapping_IDsAssignedInBlocks(t *testing.T) {
 		r.legacyTable("id BIGINT PRIMARY KEY, created_at DATETIME, " + legacyEvent + ", " + legacyState)
 		r.exec("CREATE INDEX by_status ON outbox_events (status, id)")
 		if r.server != onSQLite { // there the rowid gives the order
-			require.Contains(t, r.drainLog(), "set outbox.order_by")
+			require.Contains(t, r.refusedStart(), "set outbox.order_by")
 		}
 		r.set("outbox.order_by", "created_at ASC")
 		r.exec(`INSERT INTO outbox_events (id, event_id, created_at)

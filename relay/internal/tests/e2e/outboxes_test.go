@@ -294,7 +294,7 @@ func TestOutboxes_DifferInTableAndMode(t *testing.T) {
 	r.exec("CREATE TABLE messages (id uuid PRIMARY KEY, body text NOT NULL, created timestamptz NOT NULL DEFAULT now(), published timestamptz)")
 	r.exec("INSERT INTO messages (id, body) SELECT gen_random_uuid(), '{}' FROM generate_series(1, 4)")
 	r.listOutboxes(logOnly.entry("relay: {source: tail, after_send: leave, snapshot: initial}"), article.entry("outbox.preset: article-mysql"), single.entry("relay.claim: single"),
-		r.entry("outbox: {preset: none, table: messages, columns: {id: id, event_id: id, payload: body, created_at: created, sent_at: published}}"))
+		r.entry("outbox: {preset: none, table: messages, order_by: created, columns: {id: id, event_id: id, payload: body, created_at: created, sent_at: published}}"))
 	r.ownTable()
 	want := map[*rig]map[string][]string{logOnly: logOnly.insert(9, 2), article: article.insert(8, 2), single: single.insert(7, 2)}
 	r.ok("run", "--until-drained")

@@ -83,6 +83,7 @@ func TestRemedy_PostponedEventsOfAMappedTable(t *testing.T) {
 		}
 		r.legacyTable("id VARCHAR(9) PRIMARY KEY, aggregate_id VARCHAR(9), payload TEXT, status VARCHAR(9), next_retry_at DATETIME, " + created)
 		r.exec(fmt.Sprintf("INSERT INTO outbox_events VALUES ('a', 'k', '', 'FAILED', %s, %s), ('b', 'k', '', 'FAILED', %[1]s, %[2]s)", r.inYear(2036), r.inYear(2020)))
+		r.set("outbox.order_by", "created_at")
 		r.drainLog() // creates the companion table
 		report, _, _ := r.diagnose()
 		i := slices.IndexFunc(report.Findings, func(f preflight.Finding) bool { return f.ID == "events.postponed" })

@@ -152,6 +152,7 @@ func TestRemedy_OrdersBacklogByCreationTime(t *testing.T) {
 		r.set("outbox.columns.created_at", "-")
 		require.Contains(t, r.refusedStart(), "outbox.order_by", "nothing records the backlog's order")
 		r.set("outbox.columns.created_at", "created_at")
+		r.set("outbox.order_by", "created_at")
 		r.exec(insert + "('a', 'NEW', '2024-01-05')")
 		r.drainLog()
 		require.Equal(t, map[string][]string{"k": {"c", "e", "b", "a"}}, r.published())
@@ -169,8 +170,10 @@ func TestRemedy_IDsWithoutSequenceOrStatus(t *testing.T) {
 			r.followAdvice(r.refusedStart(), "MyISAM")
 		}
 		r.followAdvice(r.refusedStart(), "index")
+		require.Contains(t, r.refusedStart(), "outbox.order_by: id")
+		r.ok("run", "--until-drained", "--set", "outbox.order_by=id")
+		r.exec("DROP TABLE outbox_events_postrider") // An outbox that already runs needs no order_by, and so no companion.
 		r.start("run")
-		r.awaitCount("TRUE", 0)
 		r.exec("INSERT INTO outbox_events (id, event_id) VALUES (7, 'e3')")
 		r.awaitCount("TRUE", 0)
 		require.Equal(t, map[string][]string{"k": {"e1", "e2", "e3"}}, r.published())
@@ -181,7 +184,7 @@ func TestRemedy_IndexesOnPartitionedTable(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	r := newRig(t, onPostgres)
-	r.legacyTable("id BIGINT, " + legacyEvent + ", " + legacyState + ") PARTITION BY LIST (event_id")
+	r.legacyTable("id BIGINT DEFAULT txid_current(), " + legacyEvent + ", " + legacyState + ") PARTITION BY LIST (event_id")
 	r.exec("CREATE TABLE part PARTITION OF outbox_events DEFAULT")
 	r.exec("INSERT INTO outbox_events (id, event_id, status) VALUES (1, 'old', 'SENT'), (2, 'e1', 'NEW')")
 	r.followAdvice(r.refusedStart(), "has no index")

@@ -33,7 +33,7 @@ func TestRowIdentityDoesNotDependOnTheTimeZone(t *testing.T) {
 		r.exec("CREATE TABLE outbox_events (id INT, created_at " + instant + " NOT NULL, event_id TEXT, k TEXT, payload TEXT, headers TEXT, sent_at " + instant +
 			" NULL, PRIMARY KEY (id, created_at))")
 		for key, value := range map[string]string{"preset": "none", "table": r.table, "columns.id": "id, created_at", "columns.event_id": "event_id", "columns.payload": "payload",
-			"columns.headers": "headers", "columns.message_key": "k", "columns.created_at": "created_at", "columns.sent_at": "sent_at"} {
+			"columns.headers": "headers", "columns.message_key": "k", "columns.created_at": "created_at", "columns.sent_at": "sent_at", "order_by": "created_at"} {
 			r.set("outbox."+key, value)
 		}
 		insert := func(id int, headers string) {

@@ -42,6 +42,7 @@ func TestDoctor_GivesEachTableWarningItsIDAndExitCode(t *testing.T) {
 	// uuids creates a table that needs a companion, and an index for its unsent rows.
 	uuids := func(r *rig) {
 		r.legacyTable("id VARCHAR(36) PRIMARY KEY, " + event + "created_at DATETIME, sent_at DATETIME")
+		r.set("outbox.order_by", "created_at")
 	}
 	indexedUUIDs := func(r *rig) {
 		uuids(r)
@@ -72,7 +73,7 @@ func TestDoctor_GivesEachTableWarningItsIDAndExitCode(t *testing.T) {
 			r.ownTable()
 			r.set("outbox.preset", "article-postgres")
 			r.set("outbox.columns.event_id", "id")
-		}, []string{note}},
+		}, []string{"fails duplicates.numeric-ids"}},
 		"event id with the attempts": {onSQLite, func(r *rig) {
 			r.ownTable()
 			r.set("outbox.preset", "article-postgres")
@@ -83,9 +84,9 @@ func TestDoctor_GivesEachTableWarningItsIDAndExitCode(t *testing.T) {
 		"assigned ids": {onMySQL, func(r *rig) {
 			deleting(r, "id BIGINT PRIMARY KEY, "+event+"created_at DATETIME")
 			r.exec("ALTER TABLE outbox_events CONVERT TO CHARACTER SET utf8mb4") // Some builds of MySQL 8 default to utf8mb3.
-		}, []string{note}},
+		}, []string{"fails order.unrecorded"}},
 		"cached sequence": {onPostgres, own("ALTER TABLE outbox_events ALTER id SET CACHE 20; CREATE INDEX ON outbox_events (status, id)"),
-			[]string{note}},
+			[]string{"fails order.unrecorded"}},
 		"no order": {onPostgres, func(r *rig) {
 			readyUUIDs(r)
 			r.set("outbox.order_by", "none")

@@ -1,4 +1,4 @@
-package doctor
+package placement
 
 import (
 	"context"
@@ -32,7 +32,7 @@ type keyedRecord struct {
 }
 
 // sampleKeys returns the newest committed records that have a key. With an error, it returns those that it has read.
-func sampleKeys(ctx context.Context, kafka *cluster.Access, topic takeoverTopic) (sample []keyedRecord, err error) {
+func sampleKeys(ctx context.Context, kafka *cluster.Access, topic Topic) (sample []keyedRecord, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	client, err := kafka.Client(kgo.WithContext(ctx), kgo.WithHooks(&byteLimit{cancel: cancel}))
@@ -40,7 +40,7 @@ func sampleKeys(ctx context.Context, kafka *cluster.Access, topic takeoverTopic)
 		return nil, err
 	}
 	defer client.Close()
-	reader, err := topicread.New(ctx, client, topic.name)
+	reader, err := topicread.New(ctx, client, topic.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func sampleKeys(ctx context.Context, kafka *cluster.Access, topic takeoverTopic)
 	offsets := int64(0)
 	for step, more := int64(firstStep), true; more; step = min(4*step, maxStep) {
 		more = false
-		for partition := range topic.partitions {
+		for partition := range topic.Partitions {
 			e := unread[partition]
 			window := topicread.Extent{From: max(e.From, e.To-step), To: e.To}
 			records, err := readKeys(ctx, reader, partition, window)

@@ -1,4 +1,5 @@
-package doctor
+// Package placement compares the partitions of the keys in a topic with those that the relay would choose.
+package placement
 
 import (
 	"context"
@@ -15,10 +16,13 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/partitioner"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
-	idPartitioner = "order.partitioner"
+	// NameTopic is the advice for a topic that was not checked.
+	NameTopic = "to check a topic, run postrider doctor --set topic=NAME"
 
 	sampleTopics = 20
 	sampleTime   = 15 * time.Second // for all topics
@@ -28,52 +32,75 @@ const (
 	fixMovingKeys = "keys that move keep their order if you stop the old producer and let consumers catch up before the relay starts"
 )
 
+// Topic is an existing topic whose consumers could notice a change of producer.
+type Topic struct {
+	Name       string
+	Partitions int32
+	Assumed    bool // It fits a template, but may be another outbox's.
+}
+
+// Caveat ends the evidence about a topic.
+func (t Topic) Caveat() string {
+	if t.Assumed {
+		return "; the topic fits this outbox's template, but no row shows that it is this outbox's"
+	}
+	return ""
+}
+
+// Check is the comparison for one outbox.
+type Check struct {
+	*preflight.Report
+	Config *store.Target
+	Rows   []relay.EventRow // a sample of the outbox
+}
+
 type topicSample struct {
-	takeoverTopic
+	Topic
 	records []keyedRecord
 }
 
-// keyPlacement warns if the relay would send keys to other partitions than those that hold their records.
-func (d *doctor) keyPlacement(ctx context.Context, client *kgo.Client, all []takeoverTopic) error {
+// Run reports keys that the relay would send to other partitions than those that hold their records. That is a finding if nobody
+// has chosen the partitioner and another one fits a known topic, and otherwise a warning.
+func (c Check) Run(ctx context.Context, client *kgo.Client, all []Topic) error {
 	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(sampleTime))
 	defer cancel()
-	all = slices.DeleteFunc(slices.Clone(all), func(t takeoverTopic) bool { return t.partitions < 2 || d.hasExplicitPartitions(t.name) })
+	all = slices.DeleteFunc(slices.Clone(all), func(t Topic) bool { return t.Partitions < 2 || c.hasExplicitPartitions(t.Name) })
 	var names []string
 	for _, t := range all {
-		names = append(names, t.name)
+		names = append(names, t.Name)
 	}
 	denied, err := topics.Denied(ctx, client, kadm.OpRead, names) // Unlike a fetch, this is not a denied request.
 	if err != nil {
 		return err
 	}
 	if len(denied) > 0 {
-		d.Skip("keys were not checked, because this user lacks Read on "+someOf(denied)+"; before a takeover, run doctor as a user who has it", idPartitioner)
+		c.Skip("keys were not checked, because this user lacks Read on "+someOf(denied)+"; before a takeover, run doctor as a user who has it", preflight.MovingKeys)
 	}
 	var samples []topicSample
 	var left []string
 	for _, t := range all {
 		switch {
-		case slices.Contains(denied, t.name):
+		case slices.Contains(denied, t.Name):
 		case len(samples) == sampleTopics || ctx.Err() != nil:
-			left = append(left, t.name)
+			left = append(left, t.Name)
 		default:
-			records, err := sampleKeys(ctx, d.Config.Cluster, t)
+			records, err := sampleKeys(ctx, c.Config.Cluster, t)
 			if samples = append(samples, topicSample{t, records}); err != nil {
-				d.Skip(fmt.Sprintf("the keys of topic %s were not fully checked: %v", t.name, err), idPartitioner)
+				c.Skip(fmt.Sprintf("the keys of topic %s were not fully checked: %v", t.Name, err), preflight.MovingKeys)
 			}
 		}
 	}
 	if len(left) > 0 {
-		d.Skip("the sample reached its limit before "+someOf(left)+"; "+nameTopic, idPartitioner)
+		c.Skip("the sample reached its limit before "+someOf(left)+"; "+NameTopic, preflight.MovingKeys)
 	}
 	for _, s := range samples {
-		d.reportPlacement(s, samples)
+		c.reportPlacement(s, samples)
 	}
 	return nil
 }
 
-func (d *doctor) hasExplicitPartitions(topic string) bool {
-	router := d.Config.Router()
+func (c Check) hasExplicitPartitions(topic string) bool {
+	router := c.Config.Router()
 	explicit := false
 	for _, route := range router.Routes {
 		if route.Partition != nil {
@@ -83,33 +110,33 @@ func (d *doctor) hasExplicitPartitions(topic string) bool {
 			explicit = true
 		}
 	}
-	return explicit && slices.ContainsFunc(d.seen, func(e relay.EventRow) bool { // The topic may be renamed, or a row's own.
+	return explicit && slices.ContainsFunc(c.Rows, func(e relay.EventRow) bool { // The topic may be renamed, or a row's own.
 		to, _ := router.Route(&e.Event)
 		return to.Topic == topic && to.Partition != nil
 	})
 }
 
-func (d *doctor) reportPlacement(s topicSample, all []topicSample) {
-	ours := partitioner.Name(d.Config.Record.Partitioner)
+func (c Check) reportPlacement(s topicSample, all []topicSample) {
+	ours := partitioner.Name(c.Config.Record.Partitioner)
 	keys, moved := s.countKeys(func(keyedRecord) bool { return true }), s.movedBy(ours)
 	if moved == 0 {
 		return
 	}
-	evidence := fmt.Sprintf("topic %s: %s would send %d of %d sampled keys to another partition", s.name, ours, moved, keys)
+	evidence := fmt.Sprintf("topic %s: %s would send %d of %d sampled keys to another partition", s.Name, ours, moved, keys)
 	fitting := slices.DeleteFunc(slices.Clone(partitioner.All), func(name partitioner.Name) bool { return s.movedBy(name) > 0 })
 	fix := "if a relay already publishes to this topic, keep the record.partitioner that it runs with, because changing it moves keys again\n" +
-		"otherwise choose it by the old producer's client and settings\n" + fixMovingKeys
+		"otherwise choose record.partitioner by the old producer's client: crc32 (librdkafka), fnv1a (sarama) or murmur2 (Java)\n" + fixMovingKeys
 	switch {
 	case len(fitting) == 0 && s.keysSinceMove(ours) >= enoughKeys:
-		d.Note(idPartitioner, evidence+"; the newest records fit it, so those keys seem to have moved already; keep record.partitioner"+s.caveat())
+		c.Note(preflight.MovingKeys, evidence+"; the newest records fit it, so those keys seem to have moved already; keep record.partitioner"+s.Caveat())
 		return
-	case d.receiptsFit(s, ours) && !slices.ContainsFunc(fitting, func(other partitioner.Name) bool { return d.receiptsFit(s, other) }):
-		d.Note(idPartitioner, evidence+"; this outbox's newest receipts fit it, so those keys may be another producer's; keep record.partitioner")
+	case c.receiptsFit(s, ours) && !slices.ContainsFunc(fitting, func(other partitioner.Name) bool { return c.receiptsFit(s, other) }):
+		c.Note(preflight.MovingKeys, evidence+"; this outbox's newest receipts fit it, so those keys may be another producer's; keep record.partitioner")
 		return
 	case len(fitting) == 0:
 		evidence += "; no partitioner fits them all, as after adding partitions or changing the producer, or with a round-robin or custom partitioner"
 	case keys < enoughKeys || len(fitting) > 1:
-		evidence += "; these keys are too few to identify the partitioner"
+		evidence += fmt.Sprintf("; %s fits them, but these keys are too few to identify the partitioner", fitting[0])
 	default:
 		evidence += fmt.Sprintf("; %s fits them all", fitting[0])
 		if others := s.conflicts(all, ours, fitting[0]); len(others) > 0 {
@@ -120,24 +147,37 @@ func (d *doctor) reportPlacement(s topicSample, all []topicSample) {
 				"if it has already published, changing this moves keys again: first stop the relays and let consumers catch up", fitting[0])
 		}
 	}
-	if s.assumed {
+	if s.Assumed {
 		fix = "check that this outbox's events go to this topic; if they do not, change nothing\n" + fix
 	}
-	d.Warn(idPartitioner, evidence+s.caveat(), fix)
+	if len(fitting) == 0 || s.Assumed || c.Config.ChoosesPartitioner() {
+		c.Warn(preflight.MovingKeys, evidence+s.Caveat(), fix)
+		return
+	}
+	c.Add(preflight.MovingKeys, evidence, fmt.Sprintf("%s\nto let these keys move, or if a relay has published to this topic already, set record.partitioner: %s", fix, ours))
 }
 
 // receiptsFit reports whether sampled rows record their partition in the topic, and a partitioner agrees with them all.
-func (d *doctor) receiptsFit(s topicSample, name partitioner.Name) bool {
-	sent := slices.DeleteFunc(d.route(d.seen), func(e routed) bool { return e.topic != s.name || e.key == "" || e.Receipt == nil })
-	return len(sent) > 0 && !slices.ContainsFunc(sent, func(e routed) bool { return name.Of([]byte(e.key), s.partitions) != e.Receipt.Partition })
+func (c Check) receiptsFit(s topicSample, name partitioner.Name) bool {
+	router, fits := c.Config.Router(), false
+	for _, e := range c.Rows {
+		to, failure := router.Route(&e.Event)
+		if failure != nil || e.Discarded || e.Receipt == nil || to.Topic != s.Name || to.Partition != nil || to.Key == nil || *to.Key == "" {
+			continue
+		}
+		if fits = name.Of([]byte(*to.Key), s.Partitions) == e.Receipt.Partition; !fits {
+			break
+		}
+	}
+	return fits
 }
 
 // conflicts returns the topics that a change of partitioner would make worse. An assumed topic cannot overrule a known one.
 func (s topicSample) conflicts(all []topicSample, from, to partitioner.Name) (names []string) {
 	for _, other := range all {
 		fitsAnother := slices.ContainsFunc(partitioner.All, func(name partitioner.Name) bool { return other.movedBy(name) == 0 })
-		if (s.assumed || !other.assumed) && other.movedBy(to) > 0 && (fitsAnother || other.keysSinceMove(from) >= enoughKeys) {
-			names = append(names, other.name)
+		if (s.Assumed || !other.Assumed) && other.movedBy(to) > 0 && (fitsAnother || other.keysSinceMove(from) >= enoughKeys) {
+			names = append(names, other.Name)
 		}
 	}
 	return names

@@ -1,0 +1,16 @@
+package roster
+
+import (
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+)
+
+// UnchosenListeners predicts, without a database, which relays would refuse Spring Modulith's table.
+func UnchosenListeners(outboxes []*config.Loaded) (problems config.Problems) {
+	for _, l := range outboxes {
+		if l.Outbox.Preset == mapping.SpringModulith && mapping.IgnoresListeners(l.Table()) {
+			problems = append(problems, config.Problem{Where: l.Origin("outbox.preset"), Key: "outbox.where", Reason: mapping.ListenersCause, Next: mapping.ListenersFix})
+		}
+	}
+	return problems
+}
