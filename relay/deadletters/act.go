@@ -25,6 +25,7 @@ type Act struct {
 	Filter Filter // its States are not asked: only open letters are taken
 	Do     State  // Replayed or Discarded
 	By     string // who does it, for the audit record
+	Why    string // their reason, of which the audit record keeps 500 characters
 	// WithEarlier replays, with each letter, the open ones before it that have its key.
 	WithEarlier bool
 	// ToOrigin replays the relay's own letters to the topics where they should have gone.
@@ -383,7 +384,7 @@ func (w *writer) records(ctx context.Context, r *reader, batch []stub, act Act) 
 	recs := make([]*kgo.Record, 0, 2*len(letters))
 	for _, rec := range letters {
 		l := read(rec)
-		a := audit{of: l.Position, state: act.Do, by: act.By, at: now}
+		a := audit{of: l.Position, state: act.Do, by: act.By, at: now, why: act.Why}
 		if to := act.target(&l); to != "" {
 			recs = append(recs, replayRecord(rec, to, a))
 		}

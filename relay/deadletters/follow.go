@@ -86,7 +86,7 @@ func (w *writer) follow(ctx context.Context, r *reader, p *plan, scanned map[int
 			p.freed[s.series] = max(p.freed[s.series], s.origin)
 		}
 		for _, batch := range batches(keepOrder(next)) {
-			done, err := w.act(ctx, r, batch, Act{Do: Replayed, By: act.By})
+			done, err := w.act(ctx, r, batch, Act{Do: Replayed, By: act.By, Why: act.Why})
 			if res.Followed += done; err != nil {
 				return err
 			}

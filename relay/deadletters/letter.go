@@ -25,10 +25,11 @@ const headerUnconverted = "postrider_dead_unconverted"
 
 // Headers of an audit record, which has neither key nor value.
 const (
-	headerAction   = "postrider_dead_action" // a State
-	headerActionOf = "postrider_dead_action_of"
-	headerActionBy = "postrider_dead_action_by"
-	headerActionAt = "postrider_dead_action_at"
+	headerAction    = "postrider_dead_action" // a State
+	headerActionOf  = "postrider_dead_action_of"
+	headerActionBy  = "postrider_dead_action_by"
+	headerActionAt  = "postrider_dead_action_at"
+	headerActionWhy = "postrider_dead_action_reason"
 )
 
 const (
@@ -97,6 +98,7 @@ type Letter struct {
 	State State
 	By    string // who replayed or discarded it
 	At    time.Time
+	Why   string // their reason, if they gave one
 
 	facts deadfacts.Letter
 }
@@ -155,6 +157,7 @@ type audit struct {
 	state State
 	by    string
 	at    time.Time
+	why   string
 }
 
 // dead says whether a record is a letter: it has a class, as each that a consumer or the relay gave up. What else stands in
@@ -170,7 +173,7 @@ func readAudit(r *kgo.Record) (audit, bool) {
 		return audit{}, false
 	}
 	h := headers(r)
-	a := audit{state: State(h[headerAction]), by: h[headerActionBy], at: moment(h[headerActionAt])}
+	a := audit{state: State(h[headerAction]), by: h[headerActionBy], at: moment(h[headerActionAt]), why: h[headerActionWhy]}
 	of, ok := parsePosition(h[headerActionOf])
 	a.of = of
 	return a, ok && of.Partition == r.Partition && (a.state == Replayed || a.state == Discarded)
@@ -178,12 +181,16 @@ func readAudit(r *kgo.Record) (audit, bool) {
 
 // auditRecord notes beside a letter what became of it.
 func auditRecord(topic string, a audit) *kgo.Record {
-	return &kgo.Record{Topic: topic, Partition: a.of.Partition, Headers: []kgo.RecordHeader{
+	r := &kgo.Record{Topic: topic, Partition: a.of.Partition, Headers: []kgo.RecordHeader{
 		{Key: headerAction, Value: []byte(a.state)},
 		{Key: headerActionOf, Value: []byte(a.of.String())},
 		{Key: headerActionBy, Value: []byte(a.by)},
 		{Key: headerActionAt, Value: []byte(a.at.UTC().Format(time.RFC3339Nano))},
 	}}
+	if a.why != "" {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: headerActionWhy, Value: fmt.Appendf(nil, "%.500s", a.why)})
+	}
+	return r
 }
 
 // ofOrigin are a letter's headers that its event keeps when it goes to the group again.

@@ -89,7 +89,7 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 			return nil
 		}
 		follows := behind.selects(l)
-		if f.Key != "" && string(l.Key) != f.Key {
+		if !f.hasKey(l) {
 			if follows {
 				p.behind++
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
 )
 
@@ -59,7 +60,7 @@ type Filter struct {
 	IDs    []string // event ids, or positions as PARTITION:OFFSET
 	States []State  // none: Open
 	Type   string
-	Key    string
+	Key    string // as it is, or as inbox.KeyText spells it
 	Topic  string // where the event was read
 	Group  string
 	Class  string
@@ -70,9 +71,13 @@ type Filter struct {
 
 // selects says whether a letter is meant, but for its state.
 func (f *Filter) selects(l *Letter) bool {
-	named := len(f.IDs) == 0 || slices.ContainsFunc(f.IDs, func(id string) bool { return names(id, l) })
+	named := len(f.IDs) == 0 || l.EventID != "" && slices.Contains(f.IDs, l.EventID) || slices.Contains(f.IDs, l.Position.String())
 	return named && matches(f.Type, l.Type) && matches(f.Topic, l.Topic) && matches(f.Group, l.Group) && matches(f.Class, l.Class) &&
-		(f.Key == "" || l.Key != nil && string(l.Key) == f.Key) && !l.Time.Before(f.Since) && strings.Contains(l.Reason, f.Error)
+		f.hasKey(l) && !l.Time.Before(f.Since) && strings.Contains(l.Reason, f.Error)
+}
+
+func (f *Filter) hasKey(l *Letter) bool {
+	return f.Key == "" || l.Key != nil && (string(l.Key) == f.Key || inbox.KeyText(l.Key) == f.Key)
 }
 
 func (f *Filter) wants(s State) bool {
@@ -273,7 +278,7 @@ func (r *reader) audited(ctx context.Context, l *Letter, parts map[int32]extent)
 	after := extent{From: l.Position.Offset + 1, To: parts[l.Position.Partition].To}
 	err := r.Read(ctx, l.Position.Partition, after, func(rec *kgo.Record) error {
 		if a, ok := readAudit(rec); ok && a.of == l.Position {
-			l.By, l.At = a.by, a.at
+			l.By, l.At, l.Why = a.by, a.at, a.why
 			return errEnough
 		}
 		return nil

@@ -310,6 +310,9 @@ func drawLetter(t *table, cfg *config.Config, l *deadletters.Full, chain ops.Cha
 	if l.By != "" {
 		state += " at " + short(l.At) + " by " + l.By
 	}
+	if l.Why != "" {
+		state += ": " + l.Why
+	}
 	t.row("state", state)
 	size := fmt.Sprintf("%d bytes", l.Size)
 	if l.Tombstone {

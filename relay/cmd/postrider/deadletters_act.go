@@ -22,11 +22,11 @@ import (
 
 // letterAct is a verb that closes letters.
 type letterAct struct {
-	flags        letterFlags
-	act          deadletters.Act
-	yes          bool
-	verb, reason string
-	warned       bool
+	flags  letterFlags
+	act    deadletters.Act
+	yes    bool
+	verb   string
+	warned bool
 }
 
 func lettersReplayCommand(c *cli) *cobra.Command {
@@ -66,7 +66,7 @@ func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVar(&a.act.DryRun, "dry-run", false, dryRunUsage)
 	cmd.Flags().BoolVar(&a.yes, "yes", false, yesUsage)
 	cmd.Flags().StringVar(&a.act.By, "by", "", "operator name for the audit record (default user@host)")
-	cmd.Flags().StringVar(&a.reason, "reason", "", "reason to store in the audit table, if a database is configured")
+	cmd.Flags().StringVar(&a.act.Why, "reason", "", "reason to store beside each record, and in the audit table if there is one")
 	all := cmd.Flags().Bool("all", false, "select all open records")
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
 		filter, err := a.flags.read(ids)
@@ -94,6 +94,7 @@ func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
 }
 
 func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *deadletters.Topic) error {
+	selection := ops.DeadLetterSelection(a.act.Filter)
 	// More than the named letters may be meant: without any, and with the earlier ones of their keys.
 	if !a.act.DryRun && !a.yes && (len(a.act.Filter.IDs) == 0 || a.act.WithEarlier) {
 		look := a.act
@@ -108,7 +109,7 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *d
 				return err
 			}
 		}
-		a.act = a.act.Confirmed(found)
+		a.act, selection = a.act.Confirmed(found), ops.DeadLetterSelection(a.act.Filter, found.Letters...)
 	}
 	var res deadletters.Result
 	run := func() (_ int64, err error) {
@@ -119,8 +120,7 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *d
 	if a.act.DryRun {
 		_, err = run()
 	} else {
-		selection := ops.DeadLetterSelection(a.act.Filter)
-		err = c.audited(ctx, cfg, ops.Audit{Actor: a.act.By, Reason: a.reason}, a.verb+"-letters", selection, run)
+		err = c.audited(ctx, cfg, ops.Audit{Actor: a.act.By, Reason: a.act.Why}, a.verb+"-letters", selection, run)
 	}
 	if err != nil && res.Done == 0 {
 		return errors.Join(append(res.Absent, err)...)
@@ -203,7 +203,7 @@ func (c *cli) audited(ctx context.Context, cfg *store.Target, a ops.Audit, actio
 			return err
 		}
 	}
-	warn("the reason is not recorded: " + cause.Error())
+	warn("the audit table is not updated: " + cause.Error())
 	_, err := act()
 	return err
 }

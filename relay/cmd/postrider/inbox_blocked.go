@@ -214,7 +214,7 @@ func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *store.Target, g *bl
 	}
 	if !r.dryRun {
 		c.stopper.allow(changeGrace)
-		r.audit.Actor, r.audit.Table = cmp.Or(r.audit.Actor, whoami()), cfg.Table().Name
+		r.audit.Actor, r.audit.Table, g.Reason = cmp.Or(r.audit.Actor, whoami()), cfg.Table().Name, r.audit.Reason
 		warn := func(text string) { c.talk("warning: %s", printable(text)) }
 		_, err = ops.Audited(ctx, g.Table, r.audit, "release-keys", selection, warn, func() (_ int64, err error) {
 			if doc.Released, err = g.Release(ctx, keys, r.audit.Actor); err == nil && doc.Blocked > 0 {

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/console/httpaddr"
@@ -71,7 +72,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err != nil:
 		s.refuse(w, r, authenticationError(w, err))
-	case s.Prefix != "" && r.URL.Path == "/":
+	case s.Prefix != "" && !strings.HasPrefix(r.URL.Path+"/", s.Prefix+"/"):
+		if r.Header.Get("X-Forwarded-Prefix")+r.Header.Get("X-Forwarded-For")+r.Header.Get("Forwarded") != "" {
+			s.strippedLog.Do(func() {
+				s.Log.Warn("a proxy has sent a request outside http.path_prefix", "path_prefix", s.Prefix, "advice", "have the proxy keep the prefix in the path")
+			})
+		}
 		// Not a redirect, which would loop behind a proxy that strips the prefix.
 		s.refuse(w, r, problem(http.StatusNotFound, "access.outside_prefix", s.url("/")))
 	default:

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -154,8 +155,14 @@ func TestEveryActionRefusesCrossSiteAndOversizedRequests(t *testing.T) {
 
 func TestSignInAndOut(t *testing.T) {
 	t.Parallel()
-	v := newFixture(t, withAuth(t), func(o *Options) { o.Prefix, o.Config.HTTP.PathPrefix = "/box", "box/" }).visitor()
-	v.send("GET", "/", "").want(404, "/box/")
+	var log strings.Builder
+	v := newFixture(t, withAuth(t), func(o *Options) {
+		o.Prefix, o.Config.HTTP.PathPrefix, o.Log = "/box", "box/", slog.New(slog.NewTextHandler(&log, nil))
+	}).visitor()
+	for _, stripped := range []string{"/", "/events", "/boxes", "/api/v1/events"} {
+		v.with("X-Forwarded-Prefix", "/box").send("GET", stripped, "").want(404, "/box/", "must keep this prefix")
+	}
+	require.Equal(t, 1, strings.Count(log.String(), "outside http.path_prefix"))
 	form := v.send("GET", "/box/events?status=DEAD", "").want(303).Header().Get("Location")
 	v.send("GET", form, "").want(200, `action="/box/sign-in"`, `value="/box/events?status=DEAD"`)
 	v.send("POST", "/box/sign-in", "token=mistyped").want(401, "not valid").without("mistyped")

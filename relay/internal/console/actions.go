@@ -16,7 +16,7 @@ import (
 
 func init() {
 	register(
-		route{"GET", "/actions/{action}", Operator, asPage("action", (*Server).planAction)},
+		route{"GET", "/actions/{action}", Operator, (*Server).previewPage},
 		route{"GET", "/api/v1/actions/{action}", Operator, asJSON((*Server).planAction)},
 	)
 }
@@ -33,7 +33,7 @@ var planners = map[string]planner{
 
 // plan is an action that awaits confirmation. It is not modified once it is stored.
 type plan struct {
-	// Set by newPlan.
+	// Set by planQuery.
 	ID        string     `json:"plan,omitempty"` // empty if there is nothing to do
 	ExpiresAt time.Time  `json:"expires_at,omitzero"`
 	Action    string     `json:"action"`
@@ -116,28 +116,32 @@ type execution struct {
 type outcome struct {
 	Done      int64
 	AuditID   string
-	Remaining string // the query for the events not reached, if it differs from the plan's
+	EventIDs  []string // the first that it selected
+	Remaining string   // the query for the events not reached, if it differs from the plan's
 }
 
 func (s *Server) planAction(r *http.Request) (*plan, error) {
-	action := r.PathValue("action")
+	return s.planQuery(r.Context(), r.PathValue("action"), r.URL.RawQuery)
+}
+
+// planQuery passes over the parameters that ignore names.
+func (s *Server) planQuery(ctx context.Context, action, rawQuery string, ignore ...string) (*plan, error) {
 	if planners[action] == nil {
 		return nil, problem(http.StatusNotFound, "error.not_found")
 	}
 	// URL.Query drops malformed parameters and filters ignore empty ones. Either would widen the selection.
-	query, err := url.ParseQuery(r.URL.RawQuery)
+	query, err := url.ParseQuery(rawQuery)
 	if err != nil {
 		return nil, invalidActionRequest(err)
+	}
+	for _, name := range ignore {
+		query.Del(name)
 	}
 	for name, values := range query {
 		if slices.Contains(values, "") {
 			return nil, problem(http.StatusBadRequest, "action.empty_filter", name)
 		}
 	}
-	return s.newPlan(r.Context(), action, query)
-}
-
-func (s *Server) newPlan(ctx context.Context, action string, query url.Values) (*plan, error) {
 	p, err := planners[action](s, ctx, query)
 	if err != nil {
 		return nil, err

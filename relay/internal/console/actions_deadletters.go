@@ -101,7 +101,8 @@ func (s *Server) runDeadLetterAct(ctx context.Context, action string, p *letterP
 	if p.Topic != g.DeadLetterTopic() { // The plan of an older relay names neither its topic nor its records.
 		return out, problem(http.StatusConflict, "job.plan_expired")
 	}
-	act.By, act.Progress = x.Actor, func(done int) { x.Progress(int64(done), false) }
+	act.By, act.Why, out.EventIDs = x.Actor, x.Reason, p.Selection.EventIDs
+	act.Progress = func(done int) { x.Progress(int64(done), false) }
 	audit := ops.Audit{Table: s.Config.Table().Name, Actor: x.Actor, Reason: x.Reason}
 	out.AuditID, err = ops.Audited(ctx, b.Store.Queue().SQL(), audit, action, p.Selection, x.Warn, func() (int64, error) {
 		res, err := g.Run(ctx, act)

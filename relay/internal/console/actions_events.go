@@ -55,7 +55,7 @@ func eventPlanner(verb string) planner {
 			p.Sample = append(p.Sample, planItem{EventID: row.ID, Type: row.Type, Key: row.Key, Error: row.LastError})
 		}
 		if _, err := ops.AuditEntries(ctx, b.Store, s.Config.Table().Name, "", 1); p.Count > 0 && relay.AsSetup(err) != nil {
-			warn("this " + verb + " will not be audited: " + err.Error())
+			warn("this action will not be audited: " + err.Error())
 		}
 		if verb == "replay" && len(p.Sample) > 0 {
 			p.Warnings = append(p.Warnings, s.uselessReplays(ctx, p.Sample)...)
@@ -110,7 +110,7 @@ func (s *Server) runRepair(ctx context.Context, repair *ops.Plan, query url.Valu
 		},
 		Logger: s.Log, Warn: x.Warn, Grace: jobShutdownWait / 2,
 	}})
-	return outcome{Done: res.Done, AuditID: res.AuditID, Remaining: remaining(query, res.After)}, err
+	return outcome{Done: res.Done, AuditID: res.AuditID, EventIDs: repair.FirstEventIDs(), Remaining: remaining(query, res.After)}, err
 }
 
 // remaining returns the query for the events that a replay has not reached, or "" if after is.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -36,20 +37,22 @@ type auditEntry struct {
 	Label   string             `json:"-"` // the translated action
 	Job     string             `json:"-"`
 	Summary ops.AuditSelection `json:"-"`
-	MoreIDs bool               `json:"-"`
+	MoreIDs int                `json:"-"`
 }
 
 func (s *Server) listAudit(r *http.Request) (*auditPage, error) {
-	after := r.URL.Query().Get("after")
+	after, search := r.URL.Query().Get("after"), strings.TrimSpace(r.URL.Query().Get("q"))
 	limit, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("limit"), "50"))
-	if err != nil || limit < 1 || limit > maxAuditPage || !utf8.ValidString(after) || strings.ContainsRune(after, 0) {
+	if err != nil || limit < 1 || limit > maxAuditPage || !utf8.ValidString(after) || !utf8.ValidString(search) || strings.ContainsRune(after+search, 0) {
 		return nil, problem(http.StatusBadRequest, "audit.invalid_request", maxAuditPage)
 	}
 	b, err := s.backend(r.Context())
 	if err != nil {
 		return nil, err
 	}
-	entries, err := ops.AuditEntries(r.Context(), b.Store, s.Config.Table().Name, after, limit+1)
+	log := b.Store.Queue().SQL().AuditLog(s.Config.Table().Name)
+	log.Search = search
+	entries, err := log.List(r.Context(), after, limit+1)
 	if setup := relay.AsSetup(err); err != nil && (setup == nil || setup.Kind != relay.SetupNotFound) {
 		return nil, err
 	}
@@ -75,9 +78,13 @@ func (s *Server) listAudit(r *http.Request) (*auditPage, error) {
 			e.Summary.Filters = map[string]string{"selection": string(e.Selection)}
 			e.Selection, _ = json.Marshal(e.Summary)
 		}
-		if e.MoreIDs = len(e.Summary.EventIDs) > auditIDsShown; e.MoreIDs {
-			e.Summary.EventIDs = e.Summary.EventIDs[:auditIDsShown]
+		ids := e.Summary.EventIDs
+		at := slices.Index(ids, search)
+		if at < 0 {
+			at = max(0, slices.IndexFunc(ids, func(id string) bool { return strings.Contains(id, search) }))
 		}
+		e.Summary.EventIDs = ids[at:min(len(ids), at+auditIDsShown)]
+		e.MoreIDs = len(ids) - len(e.Summary.EventIDs)
 		page.Entries = append(page.Entries, e)
 	}
 	return page, nil

@@ -135,10 +135,15 @@ func (s *Server) runRelease(ctx context.Context, p *keyPlan, x execution) (out o
 	if err != nil {
 		return out, err
 	}
+	for _, k := range p.Keys {
+		for _, e := range k.Events {
+			out.EventIDs = append(out.EventIDs, e.ID)
+		}
+	}
 	audit := ops.Audit{Table: s.Config.Table().Name, Actor: x.Actor, Reason: x.Reason}
 	out.AuditID, err = ops.Audited(ctx, b.Store.Queue().SQL(), audit, "release-keys", blocked.Selection(p.Group, p.Keys), x.Warn, func() (events int64, err error) {
 		err = s.withGroup(ctx, p.Group, p.Inbox, func(g *blocked.Group) error {
-			g.DeadTopic = p.DeadTopic
+			g.DeadTopic, g.Reason = p.DeadTopic, x.Reason
 			var again error
 			for i := range p.Keys {
 				res, err := g.Release(ctx, p.Keys[i:i+1], x.Actor)

@@ -22,6 +22,7 @@ type deadLetterDetail struct {
 	ops.DeadLetter
 	ops.Chain
 	*ops.Revealed
+	FailedAgain *ops.DeadLetter `json:"failed_again,omitempty"` // the event's newest record, if this one was replayed before it
 }
 
 // RemedyKey returns the message that says what to do about the record, or "".
@@ -60,7 +61,17 @@ func (s *Server) showDeadLetter(r *http.Request) (*deadLetterDetail, error) {
 	if err != nil {
 		return nil, deadLetterError(err)
 	}
-	return &deadLetterDetail{DeadLetter: ops.DeadLetterOf(&l.Letter), Chain: chain}, nil
+	detail := &deadLetterDetail{DeadLetter: ops.DeadLetterOf(&l.Letter), Chain: chain}
+	if l.State == deadletters.Replayed && l.EventID != "" {
+		newest, err := g.Get(r.Context(), l.EventID)
+		if err != nil {
+			return nil, deadLetterError(err)
+		}
+		if newest.Position != l.Position && newest.EventID == l.EventID {
+			detail.FailedAgain = new(ops.DeadLetterOf(&newest.Letter))
+		}
+	}
+	return detail, nil
 }
 
 func (s *Server) revealDeadLetter(r *http.Request) (*deadLetterDetail, error) {

@@ -30,7 +30,7 @@ type deadLetterList struct {
 
 	Classes, States []string          `json:"-"`
 	Selections      []deadLetterLinks `json:"-"`
-	NextURL         string            `json:"-"`
+	NextURL, AllURL string            `json:"-"`
 }
 
 // deadLetterLinks lead to the actions on the matching records of one topic.
@@ -70,6 +70,7 @@ func (s *Server) listDeadLetters(r *http.Request) (*deadLetterList, error) {
 	maps.DeleteFunc(query, func(name string, values []string) bool {
 		return name == "state" || name == "limit" || name == "after" || strings.Join(values, "") == ""
 	})
+	list.AllURL = s.url("/deadletters?" + query.Encode() + "&state=all")
 	for _, origin := range list.Origins {
 		query.Set("origin", origin)
 		list.Selections = append(list.Selections,

@@ -33,11 +33,12 @@ func init() {
 
 type eventTrace struct {
 	verify.Trace
-	Wait         *ops.Waiting `json:"waiting_for,omitempty"`
-	PayloadBytes *int         `json:"payload_bytes"`
-	Blocks       []ops.Event  `json:"blocks,omitempty"` // the first events that wait for it
-	Replayed     bool         `json:"replayed"`
-	KafkaError   *errorView   `json:"kafka_error,omitempty"`
+	Wait         *ops.Waiting     `json:"waiting_for,omitempty"`
+	PayloadBytes *int             `json:"payload_bytes"`
+	Blocks       []ops.Event      `json:"blocks,omitempty"` // the first events that wait for it
+	Replayed     bool             `json:"replayed"`
+	Discards     []ops.AuditEntry `json:"discards,omitempty"` // of a discarded event, newest first
+	KafkaError   *errorView       `json:"kafka_error,omitempty"`
 
 	Type          string         `json:"-"`
 	Contents      *ops.Revealed  `json:"-"` // It is set only under postrider dev.
@@ -164,6 +165,9 @@ func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row
 	self, state := relay.Filter{EventIDs: []string{row.ID}}, row.State
 	if row.Discarded {
 		state = relay.StateDiscarded
+		if t.Discards, err = ops.DiscardsOf(ctx, b.Store, s.Config.Table().Name, row.ID); err != nil {
+			t.Unseen = append(t.Unseen, "who discarded it: "+err.Error())
+		}
 	} else if row.BlocksKey {
 		state = sqlstore.StateAhead
 	} else if t.Row.Scheduled {
@@ -174,5 +178,5 @@ func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row
 			state = relay.StateAbandoned
 		}
 	}
-	t.Repairs = s.repairLinks(self, state)
+	t.Repairs = s.repairLinks(self, true, state)
 }

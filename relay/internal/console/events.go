@@ -3,9 +3,12 @@ package console
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -67,11 +70,12 @@ type eventsView struct {
 
 // stateTab is a state's count, and the filter for it.
 type stateTab struct {
-	Status string
-	Count  *relay.Count // nil if it is not counted
+	Status, URL string
+	Count       *relay.Count // nil if it is not counted
 }
 
-func (s *Server) stateTabs() []stateTab {
+// stateTabs starts with the tab for any state. Each keeps the rest of the query.
+func (s *Server) stateTabs(query url.Values) []stateTab {
 	var n *relay.Counts
 	if s.Overview != nil {
 		n = s.Overview.Counts()
@@ -80,8 +84,15 @@ func (s *Server) stateTabs() []stateTab {
 	if n != nil {
 		tabs[0].Count, tabs[1].Count, tabs[2].Count, tabs[3].Count = &n.New, &n.Scheduled, &n.Failed, &n.Dead
 		if n.Sending.Value > 0 {
-			tabs = slices.Insert(tabs, 2, stateTab{"SENDING", &n.Sending})
+			tabs = slices.Insert(tabs, 2, stateTab{Status: "SENDING", Count: &n.Sending})
 		}
+	}
+	tabs, query = slices.Insert(tabs, 0, stateTab{}), maps.Clone(query)
+	for i := range tabs {
+		if query.Del("status"); tabs[i].Status != "" {
+			query.Set("status", tabs[i].Status)
+		}
+		tabs[i].URL = strings.TrimSuffix(s.url("/events?"+query.Encode()), "?")
 	}
 	return tabs
 }
@@ -116,26 +127,22 @@ func (s *Server) describeEventList(r *http.Request, list eventList) eventsView {
 	if store.History.RuledOut(&s.Config.Config) != nil {
 		v.AfterSend = s.Config.Relay.AfterSend
 	}
-	if v.Filtered && len(v.Events) > 0 {
-		v.Repairs = s.repairLinks(list.filter, list.filter.States...)
+	shown := shownStates(v.Events, list.filter)
+	if v.Filtered {
+		v.Repairs = s.repairLinks(list.filter, len(list.filter.EventIDs) > 0, matchingStates(shown, list, r.URL.Query().Has("cursor"))...)
 		// A repair selects by the topic column alone, so it would leave out the events that their receipts have matched.
 		if topic := list.filter.Topic; topic != "" && slices.ContainsFunc(v.Events, func(e ops.Event) bool { return plainText(e.Topic) != topic }) {
 			v.Repairs = nil
 		}
 	}
-	var shown []relay.State
-	for _, e := range v.Events {
-		if shown = append(shown, relay.State(e.State)); e.Scheduled {
-			shown = append(shown, relay.StateScheduled)
-		} else if e.Ahead {
-			shown = append(shown, sqlstore.StateAhead)
-		}
+	v.Bulk = s.repairLinks(relay.Filter{}, true, shown...)
+	if typed := r.URL.Query().Get("since"); query.Has("since") {
+		query.Set("since", typed)
 	}
-	v.Bulk, v.Tabs = s.repairLinks(relay.Filter{}, shown...), s.stateTabs()
 	if list.filter.Limit != defaultEventLimit {
 		query.Set("limit", strconv.Itoa(list.filter.Limit))
 	}
-	if r.URL.Query().Get("cursor") != "" {
+	if v.Tabs = s.stateTabs(query); r.URL.Query().Get("cursor") != "" {
 		v.First = s.url("/events") + "?" + query.Encode()
 	}
 	if v.NextCursor != nil {
@@ -148,17 +155,50 @@ func (s *Server) describeEventList(r *http.Request, list eventList) eventsView {
 	return v
 }
 
+// shownStates returns the events' states as a repair tells them apart.
+func shownStates(events []ops.Event, f relay.Filter) (states []relay.State) {
+	for _, e := range events {
+		state := relay.State(e.State)
+		switch {
+		case e.Discarded:
+			state = relay.StateDiscarded
+		case e.Ahead:
+			state = sqlstore.StateAhead
+		case e.Scheduled:
+			state = relay.StateScheduled
+		case state == relay.StateSending && slices.Contains(f.States, relay.StateAbandoned):
+			state = relay.StateAbandoned
+		}
+		states = append(states, state)
+	}
+	return states
+}
+
+// matchingStates returns the states in which a repair with the list's filter can expect to find events.
+func matchingStates(shown []relay.State, list eventList, laterPage bool) []relay.State {
+	f := list.filter
+	states := slices.DeleteFunc(slices.Clone(shown), func(s relay.State) bool {
+		return (s == relay.StateScheduled || s == sqlstore.StateAhead) && !slices.Contains(sqlstore.NotDueStates(f), s)
+	})
+	if paged := laterPage || list.NextCursor != nil; paged && len(f.States) > 0 {
+		return append(states, f.States...)
+	} else if paged && slices.Contains(shown, relay.StateNew) { // They may wait behind a dead event on another page.
+		return append(states, relay.StateDead)
+	}
+	return states
+}
+
 type repairLink struct{ Verb, URL string }
 
-// repairLinks returns the actions that apply to the events of f, given their states. No states means any.
-func (s *Server) repairLinks(f relay.Filter, states ...relay.State) (links []repairLink) {
+// repairLinks returns the actions that apply to the events of f, given their states and whether they will be selected by id.
+func (s *Server) repairLinks(f relay.Filter, byID bool, states ...relay.State) (links []repairLink) {
 	offer := func(verb string, to ...relay.State) {
-		if len(states) == 0 || slices.ContainsFunc(states, func(state relay.State) bool { return slices.Contains(to, state) }) {
+		if slices.ContainsFunc(states, func(state relay.State) bool { return slices.Contains(to, state) }) {
 			links = append(links, repairLink{verb, s.url("/actions/"+verb) + "?" + ops.FilterValues(f).Encode()})
 		}
 	}
 	retriable := []relay.State{relay.StateFailed, relay.StateDead, relay.StateAbandoned, relay.StateScheduled, sqlstore.StateAhead}
-	if len(f.EventIDs) > 0 {
+	if byID {
 		retriable = append(retriable, relay.StateDiscarded)
 	}
 	offer("retry", retriable...)

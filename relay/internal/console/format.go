@@ -21,7 +21,8 @@ func (s *Server) templateFuncs(l locale, canOperate bool) template.FuncMap {
 		"static":   s.staticURL,
 		"lower":    func(v any) string { return strings.ToLower(plainText(v)) },
 		"clip":     clipText,
-		"remedy":   func(text string, events ...string) template.HTML { return s.linkRemedy(l, canOperate, text, events...) },
+		"remedy":   func(text string, events ...string) template.HTML { return s.linkRemedy(canOperate, text, events...) },
+		"warning":  func(text string) template.HTML { return s.formatWarning(l, canOperate, text) },
 		"complete": s.complete,
 		"embedded": func() bool { return s.Invocation.Embedded },
 		"cause":    func(v any) string { return withoutRemedy(plainText(v)) },
@@ -84,7 +85,11 @@ func formatEvent(eventType, id any) template.HTML {
 	if plainText(eventType) == "" {
 		return template.HTML(`<span class="mono">` + escaped(40, id) + "</span>")
 	}
-	return template.HTML(escaped(60, eventType) + ` <span class="event-id mono">` + escaped(40, id) + "</span>")
+	name := escaped(120, eventType)
+	if len(name) > 30 { // A table may shorten it.
+		name = `<span class="event-type" title="` + name + `"><bdi>` + name + "</bdi></span>"
+	}
+	return template.HTML(name + ` <span class="event-id mono">` + escaped(40, id) + "</span>")
 }
 
 // formatNumber groups digits in thousands. A count that stopped at its bound gets a "+".

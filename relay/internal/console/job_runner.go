@@ -54,6 +54,7 @@ type job struct {
 	Error      string     `json:"error,omitempty"`
 	Remaining  string     `json:"remaining,omitempty"` // the query that selects what the job did not reach
 	Sample     []planItem `json:"-"`
+	EventIDs   []string   `json:"-"` // the first maxFollowed, once it has ended
 
 	Resume string `json:"-"` // Remaining, should the job stop now
 
@@ -180,6 +181,7 @@ func (js *jobs) finish(ctx context.Context, p *plan, j *job, out outcome, err er
 	defer js.mu.Unlock()
 	js.running--
 	j.Done, j.AuditID, j.Waiting, j.FinishedAt = max(j.Done, out.Done), out.AuditID, false, time.Now().UTC()
+	j.EventIDs = slices.Clone(out.EventIDs[:min(len(out.EventIDs), maxFollowed)])
 	switch {
 	case err == nil:
 		j.State, j.Skipped, j.CanceledBy = jobCompleted, j.Total-j.Done, ""

@@ -18,11 +18,11 @@ const maxReasonLength = 500
 func init() {
 	register(
 		route{"POST", "/jobs", Operator, confirmForm},
-		route{"GET", "/jobs/{id}", Viewer, asPage("job", (*Server).getJob)},
+		route{"GET", "/jobs/{id}", Viewer, asPage("job", (*Server).showJob)},
 		route{"POST", "/jobs/{id}/cancel", Operator, acceptJob((*Server).cancelJob)},
 		route{"GET", "/api/v1/jobs", Viewer, asJSON((*Server).listJobs)},
 		route{"POST", "/api/v1/jobs", Operator, acceptJob((*Server).startJob)},
-		route{"GET", "/api/v1/jobs/{id}", Viewer, asJSON((*Server).getJob)},
+		route{"GET", "/api/v1/jobs/{id}", Viewer, asJSON((*Server).showJob)},
 		route{"POST", "/api/v1/jobs/{id}/cancel", Operator, acceptJob((*Server).cancelJob)},
 	)
 }

@@ -111,7 +111,8 @@ func (s *Server) complete(text string, events ...string) string {
 
 // linkRemedy replaces the commands in a text with links. The events that the page shows, given as the names and
 // values of a filter, take the place of those that a repair names. A user who cannot operate keeps the repair's command.
-func (s *Server) linkRemedy(l locale, canOperate bool, text string, events ...string) template.HTML {
+// The links are in English, like the sentences around them.
+func (s *Server) linkRemedy(canOperate bool, text string, events ...string) template.HTML {
 	text = s.complete(text, events...)
 	var b strings.Builder
 	for at := suggestion.FindStringSubmatchIndex(text); at != nil; at = suggestion.FindStringSubmatchIndex(text) {
@@ -132,7 +133,7 @@ func (s *Server) linkRemedy(l locale, canOperate bool, text string, events ...st
 		}
 		if path, label := c.page(); canOperate || !strings.HasPrefix(path, "/actions/") {
 			b.WriteString(template.HTMLEscapeString(text[:at[0]]+lead) +
-				`<a href="` + template.HTMLEscapeString(s.url(path)) + `">` + template.HTMLEscapeString(l.translate(label)) + "</a>")
+				`<a href="` + template.HTMLEscapeString(s.url(path)) + `">` + template.HTMLEscapeString(english.translate(label)) + "</a>")
 		} else {
 			b.WriteString(template.HTMLEscapeString(text[:len(text)-len(rest)]))
 		}

@@ -31,7 +31,7 @@ func TestRemedyLinksToTheConsolesOwnAction(t *testing.T) {
 		"run postrider inbox release --group g --key k":                                   "use [/blocked?group=g&key=k]",
 		"run postrider inbox prune --group g, or postrider doctor <now>":                  "run postrider inbox prune --group g, or postrider doctor <now>",
 	} {
-		got := string(s.linkRemedy(english, true, text))
+		got := string(s.linkRemedy(true, text))
 		require.Equal(t, want, html.UnescapeString(links.ReplaceAllString(got, "[$1]")))
 		require.NotContains(t, got, "<now>")
 	}
@@ -52,7 +52,7 @@ func TestPagesLinkRemediesToTheEventsThatTheyShow(t *testing.T) {
 		f.get(path).want(200, "too large").without("run postrider events")
 	}
 	f.header.Set("Accept-Language", "zh")
-	f.get("/failures").want(200, "重试并改发到其他主题")
+	f.get("/failures").want(200, "重试并改发到其他主题", "or use <a", "Retry to another topic")
 	f.role = Viewer
 	f.get("/failures").want(200, "Run postrider events retry e1").without("/actions/")
 }
@@ -61,13 +61,13 @@ func TestRetryFormKeepsItsReasonAndTopic(t *testing.T) {
 	f := newActionFixture(t)
 	f.insert("e1", columns{"status": "DEAD", "topic": "ordres"})
 	submit := func(page response, topic string) response {
-		return f.post("/jobs", url.Values{"plan": {page.urlIn(`name="plan" value="(\w+)"`)}, "reason": {"a typo"}, "to_topic": {topic}})
+		return f.submit(page, url.Values{"reason": {"a typo"}, "to_topic": {topic}})
 	}
 	first := f.get("/actions/retry?id=e1").want(200)
 	require.Regexp(t, `(?s)action="/jobs".*name="to_topic".*id="confirm"`, first.Body.String())
-	submit(first, "a b").want(400)
-	second := submit(first, " orders ").want(200, `value="a typo"`, `value="orders"`, "no order between topics", "Nothing has changed yet")
-	submit(second, "").want(200).without("to_topic=orders")
+	refused := submit(first, "a b").want(400, `value="a typo"`, `value="a b"`, "Kafka allows only")
+	second := f.follow(submit(refused, " orders ")).want(200, `value="a typo"`, `value="orders"`, "no order between topics", "Nothing has changed yet")
+	f.follow(submit(second, "")).want(200).without("to_topic=orders")
 	require.Equal(t, "DEAD ordres", f.query("SELECT status || ' ' || topic FROM outbox_events"))
 
 	submit(second, "orders").want(303)
@@ -86,7 +86,7 @@ func FuzzLinkRemedy(f *testing.F) {
 	f.Add("postrider --outbox a inbox blocked --group")
 	link := regexp.MustCompile(`<a href="/[a-z][^"<>]*">[^<>]+</a>`)
 	f.Fuzz(func(t *testing.T, text string) {
-		rest := link.ReplaceAllString(string(new(Server).linkRemedy(english, true, text)), "")
+		rest := link.ReplaceAllString(string(new(Server).linkRemedy(true, text)), "")
 		require.False(t, strings.ContainsAny(rest, `<>"`), rest)
 		require.True(t, strings.HasPrefix(text, withoutRemedy(text)))
 	})

@@ -16,7 +16,8 @@ type view struct {
 	Data                any // the operation's result
 	User                Identity
 	CanView, CanOperate bool
-	Query, Form         url.Values
+	Query               url.Values
+	Posted              bool   // The page answers a form, so Self is not its address.
 	Self                string // where to return after changing a preference
 	Section             string // first path segment
 	Lang, Theme         string
@@ -47,9 +48,9 @@ func (s *Server) template(page string, l locale, canOperate bool) (*template.Tem
 func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, page string, data any) {
 	l, user := s.locale(r), identityFrom(r.Context())
 	v := view{Data: data, User: user, CanView: user.Role >= Viewer, CanOperate: user.Role >= Operator,
-		Query: r.URL.Query(), Form: r.PostForm, Self: r.URL.RequestURI(), Lang: l.String(), Theme: cmp.Or(preference(r, "theme"), "system")}
+		Query: r.URL.Query(), Posted: r.Method == http.MethodPost, Self: r.URL.RequestURI(), Lang: l.String(), Theme: cmp.Or(preference(r, "theme"), "system")}
 	v.Section, _, _ = strings.Cut(strings.TrimPrefix(r.URL.Path, s.Prefix+"/"), "/")
-	if page == "action" { // a form posted to /jobs can lead to another preview
+	if page == "action" { // A form that /jobs refuses is shown again.
 		v.Section = "actions"
 	}
 	if v.CanView {
@@ -60,12 +61,15 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, page
 	} else if v.ListURL = s.listURL(); v.ListURL != "" {
 		v.Outbox = s.Config.Outbox.Name
 	}
-	if r.Method == http.MethodPost {
+	if v.Posted {
 		// A link cannot repeat a POST, so return to the page that held the form.
 		v.Self = s.url("/")
 		if from, err := url.Parse(r.Referer()); err == nil {
 			v.Self = s.returnURL(from.RequestURI())
 		}
+	}
+	if p, ok := data.(*preview); ok {
+		v.Self = p.Address
 	}
 	var body bytes.Buffer
 	t, err := s.template(page, l, v.CanOperate)

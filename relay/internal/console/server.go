@@ -47,6 +47,8 @@ type Server struct {
 	mux       *http.ServeMux
 	templates sync.Map // templateKey to *template.Template
 	jobs      jobs
+
+	strippedLog sync.Once
 }
 
 // New returns a console. It opens no connections.

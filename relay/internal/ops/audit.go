@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -36,7 +37,7 @@ type AuditEntry = sqlstore.AuditEntry
 // AuditSelection says which events a repair selected.
 type AuditSelection struct {
 	Filters  map[string]string `json:"filters"`
-	EventIDs []string          `json:"event_ids"` // the first repairBatch
+	EventIDs []string          `json:"event_ids"` // the first repairBatch, or of a discard as many as fit maxAuditBytes
 }
 
 func auditSelection(f relay.Filter, first []relay.EventRow) AuditSelection {
@@ -53,6 +54,20 @@ func auditSelection(f relay.Filter, first []relay.EventRow) AuditSelection {
 		s.EventIDs = append(s.EventIDs, first[i].ID)
 	}
 	return s
+}
+
+// maxAuditBytes keeps an entry well within what MySQL stores in one value.
+const maxAuditBytes = 2 << 20
+
+// fittingAudit returns the first ids, as many as an entry can hold.
+func fittingAudit(ids []string) []string {
+	size := 0
+	for i, id := range ids {
+		if size += len(id) + len(`"",`); size > maxAuditBytes {
+			return ids[:i]
+		}
+	}
+	return ids
 }
 
 // PoolTable runs statements on a database whose outbox table, if it has one, is not open.
@@ -133,4 +148,21 @@ func localActor() string {
 // after is empty or the id of the last entry of the previous page.
 func AuditEntries(ctx context.Context, store store.Outbox, outboxTable, after string, limit int) ([]AuditEntry, error) {
 	return store.Queue().SQL().AuditLog(outboxTable).List(ctx, after, limit)
+}
+
+// DiscardsOf returns the entries of the discards that selected an event, newest first. There are several if it was retried
+// in between, or if two operators selected it at once.
+func DiscardsOf(ctx context.Context, store store.Outbox, outboxTable, eventID string) (found []AuditEntry, err error) {
+	log := store.Queue().SQL().AuditLog(outboxTable)
+	log.DiscardsOf, log.EventID = outboxTable, eventID
+	eventID = string([]rune(eventID)) // JSON has replaced any invalid UTF-8.
+	entries, err := log.List(ctx, "", 10)
+	for _, e := range entries {
+		var s AuditSelection
+		if json.Unmarshal(e.Selection, &s) == nil && slices.Contains(s.EventIDs, eventID) && (e.Events > 0 || e.Outcome == "started") {
+			e.Selection = nil
+			found = append(found, e)
+		}
+	}
+	return found, err
 }

@@ -42,6 +42,7 @@ type DeadLetter struct {
 	State     string  `json:"state"`
 	By        *string `json:"closed_by,omitempty"`
 	At        *string `json:"closed_at,omitempty"`
+	Why       *string `json:"closed_reason,omitempty"`
 
 	AttemptsUnknown bool `json:"attempts_unknown,omitempty"`
 	OtherClient     bool `json:"other_client,omitempty"` // A consumer other than Postrider's wrote it.
@@ -54,7 +55,7 @@ func DeadLetterOf(l *deadletters.Letter) DeadLetter {
 	d := DeadLetter{
 		Letter: l.Position.String(), EventID: NullString(l.EventID), EventType: NullString(l.Type), Group: NullString(l.Group), Topic: NullString(l.Topic),
 		Class: l.Class, Code: NullString(l.Code), Reason: NullString(l.Reason), Attempts: l.Attempts, First: NullTime(l.First), Last: NullTime(l.Last),
-		Written: NullTime(l.Time), Expires: NullTime(l.Expires), Bytes: l.Size, Tombstone: l.Tombstone, Withheld: l.Withheld, State: string(l.State), By: NullString(l.By), At: NullTime(l.At),
+		Written: NullTime(l.Time), Expires: NullTime(l.Expires), Bytes: l.Size, Tombstone: l.Tombstone, Withheld: l.Withheld, State: string(l.State), By: NullString(l.By), At: NullTime(l.At), Why: NullString(l.Why),
 	}
 	facts := deadfacts.Of(l)
 	d.AttemptsUnknown, d.OtherClient, d.TooOld, d.Skipped = facts.NoAttempts, facts.OtherClient, facts.TooOld, facts.Skipped

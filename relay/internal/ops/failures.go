@@ -35,6 +35,9 @@ type Cause struct {
 	Examples []Event     `json:"examples"` // the oldest events
 }
 
+// SuggestsRedirect reports whether the remedy is a retry to another topic.
+func (c Cause) SuggestsRedirect() bool { return strings.Contains(c.Remedy, "--to-topic") }
+
 // Failures describes the failed and dead events, from a bounded sample of them.
 type Failures struct {
 	Causes         []Cause      `json:"causes"` // largest first

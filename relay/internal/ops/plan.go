@@ -86,6 +86,9 @@ func (p *Plan) Run(ctx context.Context, store store.Outbox, o ReplayOptions) (Re
 	o.ToTopic = p.toTopic
 	r, res := newRepair(store, p.verb, o.RepairOptions), p.Repair
 	r.selection, res.Done = p.selection, 0
+	if p.verb == "discard" { // Only the entry says who discarded an event.
+		r.selection.EventIDs = fittingAudit(p.ids)
+	}
 	if o.NoHeader {
 		r.selection.Filters = map[string]string{"no_header": "true"}
 		maps.Copy(r.selection.Filters, p.selection.Filters)
@@ -101,6 +104,9 @@ func (p *Plan) Run(ctx context.Context, store store.Outbox, o ReplayOptions) (Re
 	}
 	return res, err
 }
+
+// FirstEventIDs returns the ids of its oldest 1,000 events.
+func (p *Plan) FirstEventIDs() []string { return p.selection.EventIDs }
 
 // ContinueAfter returns where a replay that has queued done events can continue without missing any, or "".
 func (p *Plan) ContinueAfter(done int64) string {

@@ -130,7 +130,8 @@ func (r *repair) run(ctx context.Context, filter relay.Filter) (Repair, error) {
 		return res, err
 	}
 	res.Done = 0
-	if !r.deletes && (r.Confirm == nil || len(filter.EventIDs) > 0) {
+	asks := r.Confirm != nil && (r.deletes || len(filter.EventIDs) == 0)
+	if !asks && !r.deletes && (r.verb != "discard" || p.Done <= repairBatch) {
 		err = r.audited(ctx, &res, func() (err error) {
 			res.Done, err = r.change(ctx, p.filter)
 			r.awaitTurn(ctx, p, res.Done)
@@ -142,7 +143,7 @@ func (r *repair) run(ctx context.Context, filter relay.Filter) (Repair, error) {
 	if err := r.list(ctx, p); err != nil {
 		return res, err
 	}
-	if r.Confirm != nil {
+	if asks {
 		if err := r.Confirm(len(p.ids), r.deletes); err != nil {
 			return res, err
 		}

@@ -2,6 +2,10 @@
 
 const find = (selector) => document.querySelector(selector);
 
+// The answer to a form takes the address of the form's page, so that Back and Reload do not submit it again.
+const { address } = find("main").dataset;
+if (address) addEventListener("load", () => history.replaceState(null, "", address));
+
 async function copyCommand(button) {
   const code = button.parentElement.querySelector("code");
   getSelection().selectAllChildren(code);

@@ -67,6 +67,7 @@ type Group struct {
 	DeadTopic string // List finds it if it is empty
 	Cluster   *cluster.Access
 	Table     *sqlstore.Admin // on the consumer's database; nil if that is out of reach
+	Reason    string          // Release stores it beside each record
 
 	// Caveat is set by List if events that look lost may be in another dead-letter topic.
 	Caveat string

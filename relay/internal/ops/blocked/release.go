@@ -101,14 +101,14 @@ func (g *Group) release(ctx context.Context, k Key, by string) (res Released, er
 	}
 	defer topic.Close()
 	if len(BeforeHorizon(k)) > 0 {
-		done, err := topic.Run(ctx, deadletters.Act{Do: deadletters.Discarded, By: by, Limit: maxEvents,
+		done, err := topic.Run(ctx, deadletters.Act{Do: deadletters.Discarded, By: by, Why: g.Reason, Limit: maxEvents,
 			Follow: len(BeforeHorizon(k)) == Count([]Key{k}, Dead), // Otherwise the replay below follows the key.
 			Filter: deadletters.Filter{Group: g.Name, Topic: k.Topic, Key: raw, Error: inbox.ErrBeforeHorizon.Error()}})
 		if res.Discarded, res.Replayed = done.Done, done.Followed; err != nil {
 			return res, err
 		}
 	}
-	done, err := topic.Run(ctx, deadletters.Act{Do: deadletters.Replayed, By: by, Follow: true, Limit: maxEvents,
+	done, err := topic.Run(ctx, deadletters.Act{Do: deadletters.Replayed, By: by, Why: g.Reason, Follow: true, Limit: maxEvents,
 		Filter: deadletters.Filter{Group: g.Name, Topic: k.Topic, Key: raw}})
 	res.Replayed, res.Blocked = res.Replayed+done.Done+done.Followed, done.Reblocked
 	if missing(err) {

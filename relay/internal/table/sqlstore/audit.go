@@ -19,7 +19,7 @@ type AuditEntry struct {
 	DatabaseUser string          `json:"database_user"`
 	Action       string          `json:"action"`
 	Table        string          `json:"table_name"`
-	Selection    json.RawMessage `json:"selection"`
+	Selection    json.RawMessage `json:"selection,omitempty"`
 	Reason       string          `json:"reason"`
 	Events       int64           `json:"events"`
 	Outcome      string          `json:"outcome"`
@@ -29,11 +29,16 @@ type AuditEntry struct {
 type AuditLog struct {
 	a    *Admin
 	name string
+
+	// These narrow List, unless they are empty.
+	Search     string // text in the selection, the actor or the reason, in any case
+	EventID    string // a whole value in the selection
+	DiscardsOf string // an outbox table
 }
 
 // AuditLog returns the audit table in the schema of the configured outbox.table.
 func (a *Admin) AuditLog(outboxTable string) AuditLog {
-	l := AuditLog{a, "outbox_audit"}
+	l := AuditLog{a: a, name: "outbox_audit"}
 	if parts, err := outbox.SplitTable(outboxTable); err == nil && len(parts) > 1 {
 		l.name = a.Quote(parts[0]) + "." + l.name
 	}
@@ -62,12 +67,25 @@ func (l AuditLog) Update(ctx context.Context, id string, events int64, outcome s
 
 // List returns the newest entries first, starting after the entry with the id after if that is not empty.
 func (l AuditLog) List(ctx context.Context, after string, limit int) ([]AuditEntry, error) {
-	var where string
 	var args []any
+	where, bind := "WHERE TRUE", l.a.binder(&args)
+	has := func(column, text string) string {
+		pattern := "%" + strings.NewReplacer("!", "!!", "%", "!%", "_", "!_").Replace(text) + "%"
+		return "LOWER(" + column + ") LIKE LOWER(" + bind(pattern) + ") ESCAPE '!'"
+	}
+	if quoted, _ := json.Marshal(l.EventID); l.EventID != "" { // A string always encodes.
+		where += " AND " + has("selection", string(quoted))
+	}
+	if quoted, _ := json.Marshal(l.Search); l.Search != "" {
+		where += " AND (" + has("selection", string(quoted[1:len(quoted)-1]))
+		where += " OR " + has("actor", l.Search) + " OR " + has("reason", l.Search) + ")"
+	}
+	if l.DiscardsOf != "" {
+		where += " AND action = 'discard' AND table_name = " + bind(l.DiscardsOf)
+	}
 	if after != "" {
-		bind := l.a.binder(&args)
 		at := func() string { return "(SELECT started_at FROM " + l.name + " WHERE id = " + bind(after) + ")" }
-		where = fmt.Sprintf("WHERE started_at <= %s AND (started_at < %s OR id < %s)", at(), at(), bind(after))
+		where += fmt.Sprintf(" AND started_at <= %s AND (started_at < %s OR id < %s)", at(), at(), bind(after))
 	}
 	rows, err := l.a.Query(ctx, fmt.Sprintf(`SELECT id, %s, actor, database_user, action, table_name, selection, reason, events, outcome
 		FROM %s %s ORDER BY started_at DESC, id DESC LIMIT %d`, l.a.DB().RFC3339("started_at"), l.name, where, limit), args...)

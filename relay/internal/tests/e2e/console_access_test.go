@@ -71,6 +71,7 @@ func TestConsole_IsServedWhileWaitingAndLeavesExistingRoutesOpen(t *testing.T) {
 	}
 	p.asOperator("POST", "/metrics", "", 405)
 	p.asOperator("GET", "/box", "", 200)
+	require.Contains(t, p.asOperator("GET", "/events", "", 404), "must keep this prefix")
 	require.Zero(t, p.stop())
 
 	r.set("database.url", "postgres://relay:db-secret@"+hangUpAddress(t)+"/shop?sslmode=disable")

@@ -88,3 +88,19 @@ func TestReplayThatCannotCarryItsAgeNeedsConsent(t *testing.T) {
 		})
 	}
 }
+
+func TestConsoleShowsWhoDiscardedAnEventWithTheCommand(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, []string{onMySQL}, func(t *testing.T, r *rig) {
+		r.ownTable()
+		r.insert(1050, 1050)
+		r.exec("UPDATE outbox_events SET status = 'DEAD', last_error = 'too large', next_retry_at = '2099-01-01 00:00:00'")
+		r.ok("events", "discard", "--status", "DEAD", "--yes", "--by", "bob", "--reason", "100% 测试")
+		api := r.startActionsAPI()
+		for search, entries := range map[string]int{"e1049": 1, "BOB": 1, "0% 测": 1, "e_049": 0, "!": 0} {
+			require.Len(t, api.call("GET", "audit?q="+url.QueryEscape(search), "").Entries, entries, search)
+		}
+		_, event := api.send("GET", "event?id=e1049", "")
+		require.Regexp(t, `"discards":.*"actor":"bob".*"reason":"100% 测试"`, string(event))
+	})
+}
