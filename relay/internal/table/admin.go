@@ -60,6 +60,8 @@ func (s *Store) TableBytes(ctx context.Context) (int64, error) { return s.db.Tab
 func (s *Store) SQL() *sqlstore.Admin {
 	a := s.db.SQL()
 	a.Columns, a.SkipDead, a.AllowCascade = s.m.Columns, s.skipsDead(), s.options.Table.AllowCascade
+	created := s.kind(a.Columns.CreatedAt) // Text may or may not have an offset.
+	a.ZoneAssumed = !s.options.Table.Own && s.options.Table.TimeZone == "" && (created == db.KindLocalTime || created == db.KindText)
 	s.layout.describe(a)
 	a.Name, a.Quote, a.Param = s.Table, s.sql.Quote, s.sql.Param // These depend on neither the layout nor the driver's plan.
 	return a

@@ -160,7 +160,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 		return Report{}, err
 	}
 	// A service that writes in another zone than the session's moves its rows out of the range.
-	if bounded := !x.since.IsZero() || !x.until.IsZero(); bounded && m.Checked+m.Unsent == 0 && !c.cfg.Table().Own && c.cfg.Table().TimeZone == "" {
+	if bounded := !x.since.IsZero() || !x.until.IsZero(); bounded && m.Checked+m.Unsent == 0 && rows.SQL().ZoneAssumed {
 		m.rangeUnknown = true
 		m.Notes = append(m.Notes, "no row was found in this range, but the table's times have no zone, so the check fails; "+
 			"set outbox.time_zone to the zone in which the service writes them")

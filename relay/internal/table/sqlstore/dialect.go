@@ -25,6 +25,7 @@ type Admin struct {
 
 	Engine       string // "postgres", "mysql" or "sqlite"
 	AllowCascade bool
+	ZoneAssumed  bool // created_at has no time zone, and nothing declares one
 
 	// Only retention uses this group, and only a store's SQL method sets it.
 	User      string                     // MySQL: quoted for GRANT

@@ -201,7 +201,7 @@ func TestVerify_SuggestsTheTimeZoneIfSinceSelectsNoRow(t *testing.T) {
 	require.Regexp(t, `(?s)^0 checked.*outbox.time_zone`, a.refusal(3, "verify", "--since", "1h"))
 
 	a.set("outbox.time_zone", "America/Panama")
-	report := a.refusal(3, "verify", "--since", "1h")
+	report := a.ok("verify", "--since", "1h")
 	require.Contains(t, report, "1 checked")
 	require.NotContains(t, report, "time_zone")
 }

@@ -138,7 +138,7 @@ func TestVerify_FindsALostEventThatHasNoID(t *testing.T) {
 		r.exec(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
 			VALUES (NULL, 'Order', 'published', 'Created', '{}'), ('e1', 'Order', 'k', 'Created', '{}')`)
 		require.Contains(t, r.drainLog(), "event has no id")
-		r.ok("verify")
+		require.Contains(t, r.refusal(3, "verify"), "0 missing, 0 duplicated, 0 altered, 0 out of order, 1 unidentified")
 
 		r.exec(`INSERT INTO outbox_events (aggregate_type, aggregate_id, event_type, payload, sent_at)
 			VALUES ('Order', 'lost', 'Created', '{}', CURRENT_TIMESTAMP)`)
