@@ -176,7 +176,7 @@ func (t *Topic) connect(ctx context.Context) (err error) {
 }
 
 func (t *Topic) create(ctx context.Context) error {
-	err := copytopic.Create(ctx, t.client, t.name(), 1, -1)
+	err := copytopic.Create(ctx, t.client, t.name(), 1, t.cfg.TopicCreation().ReplicationFactor)
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		return err
 	}

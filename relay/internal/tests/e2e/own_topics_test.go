@@ -32,7 +32,9 @@ func (r *rig) createsOwnTopics(want string) {
 	p := r.startCreatingTopics("-1")
 	c := r.consumeWith(r, consumer.Park, consumer.RetryTopic{Delay: time.Millisecond})
 	c.awaitDeadLetters(1)
+	c.fixed.Store(true)
 	r.replayDeadLetters()
+	r.awaitEffects(idHistory{"k0": {"e1"}})
 	r.assertReplication(want, ".postrider", ".console.postrider", "-dlq", ".dead", ".retry.1", ".replay")
 	c.stop()
 	require.Zero(r.t, p.stop())
@@ -61,7 +63,7 @@ func TestOwnTopics_HaveThreeReplicasOnAClusterWithKafkasDefaults(t *testing.T) {
 	}
 	onCluster("by default", func(r *rig) {
 		r.createsOwnTopics("3/2")
-		r.ok("doctor")
+		r.refusal(0, "doctor")
 	})
 	onCluster("a configured number wins", func(r *rig) {
 		p := r.startCreatingTopics("1")
