@@ -78,7 +78,7 @@ func (v *visit) startRelay() {
 }
 
 func (v *visit) take(tour tour) {
-	v.variables = map[string]string{"NAME": v.name, "HANGUP": hangUpAddress(v.t)}
+	v.variables = map[string]string{"NAME": v.name, "BRIEF": v.briefTopic(), "HANGUP": hangUpAddress(v.t)}
 	for _, step := range tour.steps {
 		line, ok := step.(string)
 		words := strings.Fields(os.Expand(line, func(name string) string { return v.variables[name] }))

@@ -64,7 +64,7 @@ func TestSetup_ConsentToCascadeFromTheInboxSurvivesARollback(t *testing.T) {
 		r.exec("CREATE TABLE payments AS SELECT consumer_group, event_id FROM inbox_events")
 		r.exec("ALTER TABLE payments ADD FOREIGN KEY (consumer_group, event_id) " +
 			"REFERENCES inbox_events (consumer_group, event_id) ON DELETE CASCADE")
-		prune := []string{"inbox", "prune", "--group=g", "--older-than=30d"}
+		prune := []string{"inbox", "prune", "--group=g", "--older-than=30d", "--topics", r.briefTopic()}
 		r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox")
 		r.refusal(5, prune...)
 		r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox,inbox")

@@ -61,7 +61,7 @@ var tours = map[string]tour{
 		},
 		"deadletters list --group $NAME", "deadletters show e2 --payload --group $NAME", "deadletters show missing --group $NAME",
 		"deadletters replay e2 --dry-run --group $NAME", "deadletters discard e3 --yes --group $NAME", "deadletters replay e2 --yes --group $NAME",
-		"inbox prune --group $NAME --older-than 720h",
+		"inbox prune --group $NAME --older-than 720h --topics $BRIEF",
 	}},
 	"blocked keys": {everyDatabase, "", []any{
 		func(v *visit) {
@@ -77,7 +77,7 @@ var tours = map[string]tour{
 		"GET /api/v1/blocked?group=$NAME", "GET /blocked?group=$NAME", "GET /search?q=e1",
 		"GET /api/v1/actions/release-keys?group=$NAME&key=a", "inbox blocked --group $NAME",
 		"inbox release --group $NAME --key a --reason test --dry-run", "inbox release --group $NAME --key a --reason test --yes",
-		"inbox prune --group $NAME --older-than 720h --dry-run",
+		"inbox prune --group $NAME --older-than 720h --topics $BRIEF --dry-run",
 	}},
 	"waits": {[]string{onPostgres}, "", []any{
 		func(v *visit) {
@@ -165,7 +165,7 @@ var tours = map[string]tour{
 	}},
 	"permissions": {everyServer, "", []any{
 		func(v *visit) { v.ownTable(); v.restrictTo("SELECT") },
-		"status", "run --until-drained", "inbox prune --group $NAME --older-than 720h",
+		"status", "run --until-drained", "inbox prune --group $NAME --older-than 720h --topics $BRIEF",
 	}},
 	"dev": {[]string{onSQLite}, onSQLite, []any{
 		func(v *visit) {
