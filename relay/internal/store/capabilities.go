@@ -47,7 +47,7 @@ var capabilities = [...]capability{
 	History: {operation: "`verify`, `events replay`, showing or archiving sent events", needs: "rows that are kept after sending: not `relay.after_send: delete`",
 		fix:      "to look for one event in Kafka: postrider trace EVENT_ID --topic TOPIC\nto send events again, insert them again",
 		byConfig: func(cfg *config.Config) bool { return cfg.Relay.AfterSend != "delete" }},
-	ReplayHeader: {operation: "`events replay` without `--no-header`", fix: "see postrider events replay --help",
+	ReplayHeader: {operation: "`events replay` without `--no-header`", fix: "if no inbox was pruned of these events, pass --no-header",
 		needs: "a `created_at` value, and a `headers` column, a companion table or a parked table",
 		byTable: func(cfg *config.Config, t *sqlstore.Admin) bool {
 			return (cfg.LogOnly() || t.KeepsReplayHeader()) && !credential.Match(cfg.Record.Headers.Deny, sqlstore.ReplayHeader)

@@ -38,7 +38,7 @@ func (s *Store) Refusals(ctx context.Context) (found []preflight.Refusal, err er
 	if column := s.m.NumericIDColumn(s.isNumber); column != "" && s.m.Table.EventIDPrefix == "" {
 		add(preflight.NumericIDs, false, fmt.Sprintf("its event ids are the numbers in column %q, so a consumer of several outboxes would drop events as duplicates", column),
 			"set outbox.event_id_prefix to a name that no other outbox uses, such as billing-",
-			"or, if consumers know events by these numbers, or a relay has published them already, set outbox.event_id_prefix: none")
+			"or, if consumers know events by these numbers, or a relay has published them already, set outbox.event_id_prefix: none once every relay runs this release")
 	}
 	order := s.orderColumns()
 	if len(order) == 0 || s.m.Table.AfterSend == "leave" { // The log has the commit order.
