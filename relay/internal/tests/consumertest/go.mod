@@ -8,7 +8,7 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
 	github.com/postrider/postrider v0.0.0-20270104234107-b5281bccb7ff
-	github.com/postrider/postrider/payload v0.0.0-20270105023547-916e26ee7ada
+	github.com/postrider/postrider/payload v0.0.0-20270105023553-4935740f4ee0
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
