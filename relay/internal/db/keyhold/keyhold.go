@@ -40,7 +40,7 @@ type Holds struct {
 type hold struct {
 	row     relay.RowID
 	eventID string
-	delayed bool // The row has a short delay, and not a wrong date.
+	delayed bool      // The row has a short delay, and not a wrong date.
 	until   time.Time // The relay's clock only says when to read the row again. The database decides whether it is due.
 }
 
