@@ -34,6 +34,7 @@ func (a adminTable) Shape() sqlstore.Shape {
 	shape := sqlstore.Shape{
 		ID: a.sortColumns(a.m.ID), Order: a.sortColumns(a.order), Integer: a.integerID(),
 		Unordered: !a.RowIDs && (a.m.Unordered || len(a.orderColumns()) == 0),
+		ByTime:    !a.RowIDs && !a.integerID() && slices.Equal(a.orderColumns(), []string{a.m.Columns.CreatedAt}),
 		KeepsSent: a.m.Marker == mapping.ByNullTime || len(a.ownValues(a.states.Sent)) > 0,
 		Size:      "0", PageRows: maxListed,
 	}

@@ -18,6 +18,7 @@ type matcher struct {
 	limit     int
 	differ    differ
 	unordered bool
+	byTime    bool                  // rows of the same time are in no order
 	overtaken int64                 // rows with a short delay that a later row of their key preceded
 	prefix    string                // outbox.event_id_prefix
 	producers map[string]*producers // by topic

@@ -27,7 +27,7 @@ func (m *matcher) checkOrder(k *keyHistory, e *entry) {
 	if e.Replay || e.Kind == schedule.Scheduled {
 		return
 	}
-	if m.inOneOrder(k.previous, e) && e.At.Offset < k.previous.At.Offset {
+	if m.inOneOrder(k.previous, e) && e.At.Offset < k.previous.At.Offset && (!m.byTime || e.Time != k.previous.Time) {
 		m.report(&m.OutOfOrder, &m.Totals.OutOfOrder, e, fmt.Sprintf("published before the older event %s at %s", k.previous.ID, k.previous.At), e)
 	}
 	if !m.inOneOrder(k.short.last, e) {

@@ -126,6 +126,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 	case !rows.SQL().Ordered():
 		m.unordered, m.Notes = true, append(m.Notes, "order was not checked: no column gives the order of the rows; see outbox.order_by")
 	}
+	m.byTime = rows.SQL().OrderedByTime()
 	earliest, unconfirmed, rule := map[*topic]int64{}, false, mapping.ScheduleRule(c.cfg.Table())
 	err = table.Scan(ctx, x.since, x.until, func(row *relay.EventRow) error {
 		if row.State != relay.StateSent {

@@ -48,6 +48,9 @@ func (a *Admin) layout() Layout {
 // Ordered reports whether ScanEvents visits rows in the order in which they were written.
 func (a *Admin) Ordered() bool { return a.isPlain() || !a.Mapped.Shape().Unordered }
 
+// OrderedByTime reports whether that order is unknown among rows with the same created_at.
+func (a *Admin) OrderedByTime() bool { return !a.isPlain() && a.Mapped.Shape().ByTime }
+
 func (a *Admin) isPlain() bool { return a.Mapped == nil }
 
 // DB returns the SQL of the table's database.
@@ -59,6 +62,7 @@ type Shape struct {
 	Order       []SortColumn // unique: it includes the id
 	Integer     bool         // the id is one integer column
 	Unordered   bool         // no column tells in which order rows were written
+	ByTime      bool         // only created_at tells it, so rows of the same time are in no order
 	NeedsSort   bool         // no index over all rows begins as Order does
 	Payload     []string     // the columns that it is read from
 	KeepsSent   bool
