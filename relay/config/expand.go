@@ -50,7 +50,7 @@ func (d *decoder) expandEnv(path string, n *node) (text string, ok bool) {
 		if m[2] == "" {
 			ok = false
 			d.add(n, path, "environment variable "+m[1]+" is unset or empty",
-				"set it, or add a default: ${env:"+m[1]+":-value}\nif the text is meant literally, write $"+ref)
+				"set it, or add a default: ${env:"+m[1]+":-value}; if the text is meant literally, write $"+ref)
 		}
 		return strings.TrimPrefix(m[2], ":-")
 	})

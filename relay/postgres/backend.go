@@ -22,7 +22,8 @@ func (s *tableDriver) Catalog() backend.Catalog {
 	out := backend.Catalog{Engine: outbox.Postgres, Table: l.table, User: quote(l.catalog.user), Zone: l.zone, Charset: l.catalog.charset, Indexes: l.catalog.indexes}
 	for _, c := range l.catalog.columns {
 		out.Columns = append(out.Columns, backend.Column{Name: c.name, Type: c.kind, FullType: c.sqlType, Nullable: !c.notNull, MaxChars: c.maxChars(),
-			Default: c.fallback, Generated: c.identity != "" || c.fallback != "", CachedSequence: c.cachedSequence()})
+			Default: c.fallback, Generated: c.identity != "" || c.fallback != "", CachedSequence: c.cachedSequence(),
+			LeavesBlocks: c.identity != "a" && c.sequence != nil && c.sequence.increment > 1})
 	}
 	out.Warnings = slices.Clone(s.warnings)
 	return out

@@ -318,7 +318,7 @@ func TestEvents_BadFlags(t *testing.T) {
 		{"events list --limit 0", "--limit: must be at least 1"},
 		{"events discard x", "--reason: is required\n  say why"},
 		{"events show", "needs an argument"},
-		{"events retry --status DEAD --key= --yes", "--key: is empty\n  pass a value or omit the flag"},
+		{"events retry --status DEAD --key= --yes", "--key: is empty\n  pass a value"},
 		{"events retry --status= --type OrderCreated --yes", "--status: is empty"},
 		{"events discard --status DEAD --since -24h --reason old --yes", "--since: cannot be negative"},
 		{"inbox prune --group points --older-than 30d --topics=", "--topics: is empty"},

@@ -150,7 +150,7 @@ func emptyFlag(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		values, several := f.Value.(pflag.SliceValue)
 		if f.Value.String() == "" || several && len(values.GetSlice()) == 0 {
-			err = &usageError{thing: "--" + f.Name, reason: "is empty", next: "pass a value or omit the flag"}
+			err = &usageError{thing: "--" + f.Name, reason: "is empty", next: "pass a value"}
 		}
 	})
 	return err

@@ -32,6 +32,8 @@ type Column struct {
 	AutoUpdate bool   // ON UPDATE CURRENT_TIMESTAMP
 	// CachedSequence is the quoted name of the sequence that numbers it, if each session takes a block of numbers (PostgreSQL).
 	CachedSequence string
+	// LeavesBlocks says that its sequence skips numbers, which an application may fill in (PostgreSQL).
+	LeavesBlocks bool
 }
 
 // Index is a B-tree index of a Catalog.

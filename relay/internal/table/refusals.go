@@ -54,7 +54,7 @@ func (s *Store) Refusals(ctx context.Context) (found []preflight.Refusal, err er
 		}
 		remedies := []string{advice.Remedy()}
 		if !s.sql.Traits().Embedded {
-			remedies = append(remedies, "or, to publish in commit order, set relay.source: tail and relay.after_send: leave")
+			remedies = append(remedies, "or, to publish new events in commit order, set relay.source: tail and relay.after_send: leave")
 		}
 		add(preflight.UnrecordedOrder, false, "does not record the order of events: "+cause,
 			append(remedies, "or, if that cannot happen or you accept it, set outbox.order_by: "+c.Name, "or, if order does not matter, set outbox.order_by: none")...)
@@ -71,6 +71,8 @@ func (s *Store) unrecordedOrder(c db.Column) string {
 		return ""
 	case !s.integerID():
 		return fmt.Sprintf("those of one key can be reordered if they have the same %q, as in one transaction, or come from different clocks", c.Name)
+	case c.LeavesBlocks:
+		return fmt.Sprintf("the sequence of column %q counts in blocks, as for Hibernate's pooled ids, so a key's later event can have a lower id", c.Name)
 	case !c.Generated && !s.isCounter(c.Name):
 		return fmt.Sprintf("the application assigns column %q, so a key's later event can have a lower id, as with Hibernate's pooled sequences", c.Name)
 	}

@@ -31,7 +31,7 @@ func TestManual_ProductionStepsEndWithTwoRelays(t *testing.T) {
 		_, _ = r.admin.DeleteTopics(context.Background(), topic, group+".dead", group+".replay")
 	})
 	p := r.manual("docs/relay/checklist.md",
-		"postgres://postrider_relay@db:5432/shop?sslmode=verify-full", as(url.User(relayRole)),
+		"postgres://postrider_relay@db-${env:STAGE}:5432/shop?sslmode=verify-full", as(url.User(relayRole)),
 		"kafka-1:9092,kafka-2:9092,kafka-3:9092", r.brokers, "kafka-1:9092", r.brokers, "kafka-topics.sh", "sh kafka-topics.sh",
 		"--replication-factor 3", "--replication-factor 1", "min.insync.replicas=2", "min.insync.replicas=1",
 		"0.0.0.0:8080", "127.0.0.1:0", "127.0.0.1:8081", "127.0.0.1:0", "shop-$", "$",
