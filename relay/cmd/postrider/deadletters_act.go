@@ -114,7 +114,7 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *d
 	var res deadletters.Result
 	run := func() (_ int64, err error) {
 		res, err = topic.Run(ctx, a.act)
-		return int64(res.Done), err
+		return int64(res.Done + res.Followed), err
 	}
 	var err error
 	if a.act.DryRun {

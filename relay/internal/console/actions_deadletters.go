@@ -112,7 +112,7 @@ func (s *Server) runDeadLetterAct(ctx context.Context, action string, p *letterP
 		if res.Followed > 0 {
 			x.Warn(fmt.Sprintf("later events of these keys that arrived meanwhile were replayed too (%d)", res.Followed))
 		}
-		return out.Done, err
+		return int64(res.Done + res.Followed), err
 	})
 	return out, err
 }

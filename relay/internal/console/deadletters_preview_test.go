@@ -62,6 +62,7 @@ func TestOnlyAReplayFreesAKeyThatWasWrittenToAfterItsPreview(t *testing.T) {
 			j := f.finish(p)
 			require.Equal(t, open, f.letters("open"))
 			require.Len(t, j.Warnings, 1, "it says what became of the later event")
+			require.Equal(t, map[string]string{"discard": "1", "replay": "2"}[verb], f.query("SELECT events FROM outbox_audit"))
 		})
 	}
 }

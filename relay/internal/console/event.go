@@ -165,7 +165,7 @@ func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row
 	self, state := relay.Filter{EventIDs: []string{row.ID}}, row.State
 	if row.Discarded {
 		state = relay.StateDiscarded
-		if t.Discards, err = ops.DiscardsOf(ctx, b.Store, s.Config.Table().Name, row.ID); err != nil {
+		if t.Discards, err = ops.DiscardsOf(ctx, b.Store, s.Config.Table().Name, row.ID, row.LastError); err != nil {
 			t.Unseen = append(t.Unseen, "who discarded it: "+err.Error())
 		}
 	} else if row.BlocksKey {

@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -78,4 +79,16 @@ func TestHashedKeyLeadsToItsDeadLetters(t *testing.T) {
 	f.park("b", 2, "permanent")
 	list := f.get(f.get("/blocked?group=points").urlIn(`href="(/deadletters[^"]+sha256[^"]+)`)).want(200, ">a1<").without(">b2<")
 	f.get("/api/v1"+list.urlIn(`href="(/actions/discard[^"]+)`)).want(200, `"count":1,`, inbox.KeyText([]byte(long)))
+}
+
+func TestDiscardThatSkippedAnEventIsNotShownForIt(t *testing.T) {
+	f := newActionFixture(t)
+	f.insert("a", columns{"status": "DEAD", "last_error": "too large"})
+	f.insert("b", columns{"status": "DEAD"})
+	stale := f.get("/actions/discard?id=a&id=b")
+	f.finish(f.plan("discard?id=a"))
+	f.follow(f.submit(stale, url.Values{"reason": {"stale"}}))
+	require.Eventually(t, func() bool { return f.query("SELECT count(*) FROM outbox_audit WHERE outcome = 'completed'") == "2" }, time.Minute, time.Millisecond)
+	f.get("/event?id=a").want(200, "it&#39;s fixed").without("<dd>stale")
+	f.get("/event?id=b").want(200, "<dd>stale")
 }

@@ -89,7 +89,8 @@ func (js *jobs) keepPlan(p *plan) {
 		return
 	}
 	if js.plans = append(js.plans, p); len(js.plans) > maxPlans {
-		js.plans = slices.Delete(js.plans, 0, 1)
+		// A relay that has just started learns of older plans after it has made its own.
+		js.dropPlan(slices.MinFunc(js.plans, func(a, b *plan) int { return a.ExpiresAt.Compare(b.ExpiresAt) }).ID)
 	}
 	id := p.ID // so that the timer does not keep an evicted plan in memory
 	time.AfterFunc(time.Until(p.ExpiresAt), func() { js.locked(func() { js.dropPlan(id) }) })

@@ -65,3 +65,14 @@ func TestOldPlansAndFinishedJobsAreDropped(t *testing.T) {
 		js.locked(func() { require.Empty(t, js.plans) })
 	})
 }
+
+func TestOlderPlansOfOtherRelaysDoNotEvictANewOne(t *testing.T) {
+	t.Parallel()
+	var js jobs
+	js.keepPlan(&plan{ID: "new", ExpiresAt: time.Now().Add(planLifetime)})
+	for i := range maxPlans {
+		js.keepPlan(&plan{ID: string(rune('A' + i)), ExpiresAt: time.Now().Add(planLifetime / 2)})
+	}
+	require.NotNil(t, js.findPlan("new"))
+	require.Len(t, js.plans, maxPlans)
+}

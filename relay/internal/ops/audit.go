@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/user"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -151,8 +152,8 @@ func AuditEntries(ctx context.Context, store store.Outbox, outboxTable, after st
 }
 
 // DiscardsOf returns the entries of the discards that selected an event, newest first. There are several if it was retried
-// in between, or if two operators selected it at once.
-func DiscardsOf(ctx context.Context, store store.Outbox, outboxTable, eventID string) (found []AuditEntry, err error) {
+// in between, or if two operators selected it at once. The reason in the row's last error then shows which took effect.
+func DiscardsOf(ctx context.Context, store store.Outbox, outboxTable, eventID, lastError string) (found []AuditEntry, err error) {
 	log := store.Queue().SQL().AuditLog(outboxTable)
 	log.DiscardsOf, log.EventID = outboxTable, eventID
 	eventID = string([]rune(eventID)) // JSON has replaced any invalid UTF-8.
@@ -163,6 +164,10 @@ func DiscardsOf(ctx context.Context, store store.Outbox, outboxTable, eventID st
 			e.Selection = nil
 			found = append(found, e)
 		}
+	}
+	other := func(e AuditEntry) bool { return !strings.HasPrefix(lastError+":", "discarded: "+e.Reason+":") }
+	if matching := slices.DeleteFunc(slices.Clone(found), other); len(matching) > 0 {
+		return matching, err
 	}
 	return found, err
 }
