@@ -43,7 +43,7 @@ func newDropRig(r *rig, logOnly bool) dropRig {
 	d := dropRig{r, logOnly, []string{"box_postrider"}}
 	r.table = "box"
 	d.createOutbox()
-	for key, value := range map[string]string{"preset": "none", "table": "box", "columns.id": "id", "columns.event_id": "event_id",
+	for key, value := range map[string]string{"preset": "none", "table": "box", "order_by": "id", "columns.id": "id", "columns.event_id": "event_id",
 		"columns.payload": "payload", "columns.message_key": "k", "columns.topic": "topic", "columns.created_at": "created_at", "columns.sent_at": "sent_at"} {
 		r.set("outbox."+key, value)
 	}

@@ -17,7 +17,7 @@ func TestRollout_SortsNoLargeTableForItsSample(t *testing.T) {
 	r := newRig(t, onPostgres)
 	r.exec("CREATE TABLE box (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), payload text, created_at timestamptz DEFAULT now(), sent_at timestamptz); " +
 		"CREATE INDEX ON box (created_at, id) WHERE sent_at IS NULL")
-	r.useSettings("outbox.preset=none outbox.table=box outbox.columns.id=id outbox.columns.payload=payload outbox.columns.created_at=created_at outbox.columns.sent_at=sent_at")
+	r.useSettings("outbox.preset=none outbox.table=box outbox.order_by=created_at outbox.columns.id=id outbox.columns.payload=payload outbox.columns.created_at=created_at outbox.columns.sent_at=sent_at")
 	logAfter := func(statement string) string {
 		r.exec(statement)
 		relay := r.start("run")

@@ -156,7 +156,9 @@ func (d *drill) createOutbox() {
 		d.allowAsIn(checkoutFile(d.t, d.forDatabase("deploy/grants/*.sql")))
 	}
 	if d.is("row-ids") {
-		d.set("outbox.columns.event_id", "id")
+		if d.set("outbox.columns.event_id", "id"); d.subject == nil {
+			d.set("outbox.event_id_prefix", "none")
+		}
 	}
 	d.allowMode()
 	d.pointAt(d.hosts)

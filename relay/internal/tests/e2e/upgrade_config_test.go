@@ -167,7 +167,7 @@ func TestUpgrade_LoadsGeneratedAndShippedFiles(t *testing.T) {
 		_, presets, _ := strings.Cut(strings.TrimSpace(refusal), "use ")
 		require.Contains(t, presets, "article-mysql")
 		for preset := range strings.SplitSeq(presets, ", ") {
-			if preset != "none" { // its file is a form to fill in
+			if preset != "none" && preset != "spring-modulith" { // One file is a form to fill in, and the other now needs a listener.
 				generated("--preset", preset)
 			}
 		}

@@ -58,7 +58,7 @@ func TestSetup_ColumnPrivileges(t *testing.T) {
 				table.leaveFailures()
 				r.ok("events", "show", "e2", "--payload")
 				r.ok("events", "list", "--key", "dead")
-				for _, command := range []string{"run --dry-run", "trace e1", "verify", "doctor", "plan --rate 1/s", "events replay e1 --dry-run"} {
+				for _, command := range []string{"run --dry-run", "trace e1", "verify", "doctor", "plan --rate 1/s", "events replay e1 --dry-run --no-header"} {
 					stdout, stderr, code := r.run(strings.Fields(command)...)
 					require.Contains(t, []int{0, 3}, code, command)
 					require.NotContains(t, stdout+stderr, "denied", command)

@@ -72,6 +72,7 @@ func TestRepair_LeavesThePreviousProducersRowsAndResendsALaterLoss(t *testing.T)
 			}
 			eachDatabase(t, []string{onSQLite}, func(_ *testing.T, r *rig) {
 				a := newAdopted(r)
+				a.set("record.partitioner", "murmur2")
 				if a.prefix = c.prefix; c.prefix != "" {
 					a.set("outbox.event_id_prefix", c.prefix)
 				}
