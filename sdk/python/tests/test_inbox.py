@@ -78,6 +78,7 @@ def test_another_members_row_does_not_pass_for_one_that_was_rolled_back(db, roll
         session.execute(text("SELECT count(*) FROM effects"))
         rollback(session)
         db.execute(ANOTHER_MEMBER)
+        db.execute("UPDATE inbox_events SET processed_at = '2030-01-01 00:00:00'")  # SQLite has only milliseconds.
         note(session, given)
 
     failure = attempt(db, handle)

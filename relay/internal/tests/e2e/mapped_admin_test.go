@@ -25,8 +25,8 @@ import (
 type adminLayout struct{ name, id, columns, more, markSent string }
 
 var adminLayouts = []adminLayout{
-	{"uuid", "uid", "created_at: made, sent_at: done", "", "done = made"},
-	{"composite", "part, num", "created_at: millis, status: flag", "states: {new: 0, sent: 1, dead: 2}, event_id_prefix: shop-,", "flag = 1"},
+	{"uuid", "uid", "created_at: made, sent_at: done", "order_by: made,", "done = made"},
+	{"composite", "part, num", "created_at: millis, status: flag", "states: {new: 0, sent: 1, dead: 2}, event_id_prefix: shop-, order_by: millis,", "flag = 1"},
 	{"integer", "num", "created_at: made, status: flag, event_id: body$.id", "states: {new: 0, sent: 1}, order_by: n, on_sent: {done: now},", "flag = 1"},
 }
 

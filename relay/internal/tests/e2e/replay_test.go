@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/url"
 	"strings"
 	"testing"
@@ -89,7 +90,7 @@ func TestReplayReachesARunningRelayInOrder(t *testing.T) {
 				want := r.insert(n, 7)
 				r.start("run")
 				r.awaitCount("status = 'SENT'", n)
-				r.eventsExits(0, "replay --status SENT --yes")
+				r.eventsExits(0, fmt.Sprint("replay --status SENT --yes --no-header=", variant == "mapped" && !r.isPostgres()))
 				r.awaitCount("status = 'SENT'", n)
 				appendEvents(want, want)
 				require.Equal(t, want, r.published())
