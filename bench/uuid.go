@@ -19,6 +19,7 @@ const (
 outbox:
   preset: none
   table: outbox_message
+  order_by: occurred_on
   columns: {id: id, event_type: type, aggregate_id: content$.orderId, payload: content, created_at: occurred_on, sent_at: processed_on}
 `
 )

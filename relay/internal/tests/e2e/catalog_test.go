@@ -63,7 +63,7 @@ func TestCatalogListsTheNewestRowsOfAMappedTable(t *testing.T) {
 		r.exec("CREATE TABLE messages (id VARCHAR(36) PRIMARY KEY, content TEXT, occurred_on TIMESTAMP NULL, processed_on TIMESTAMP NULL)")
 		r.exec(`INSERT INTO messages VALUES ('b', '{"type": "Old"}', '2026-01-05 10:00:00', NULL), ('a', '{"type": "New"}', '2026-01-05 10:00:01', NULL)`)
 		for key, value := range map[string]string{
-			"preset": "none", "table": "messages", "columns.id": "id", "columns.event_id": "id", "columns.payload": "content",
+			"preset": "none", "table": "messages", "order_by": "occurred_on", "columns.id": "id", "columns.event_id": "id", "columns.payload": "content",
 			"columns.event_type": "content$.type", "columns.created_at": "occurred_on", "columns.sent_at": "processed_on",
 		} {
 			r.set("outbox."+key, value)

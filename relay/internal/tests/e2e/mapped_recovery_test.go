@@ -23,7 +23,7 @@ func newMessageTable(r *rig) messageTable {
 	m := messageTable{r, map[string][]string{}}
 	r.table = "messages"
 	m.create(r.table)
-	for key, value := range map[string]string{"preset": "none", "table": r.table, "columns.id": "id", "columns.payload": "content",
+	for key, value := range map[string]string{"preset": "none", "table": r.table, "order_by": "occurred_on", "columns.id": "id", "columns.payload": "content",
 		"columns.message_key": "content$.order", "columns.topic": "topic", "columns.created_at": "occurred_on", "columns.sent_at": "processed_on"} {
 		r.set("outbox."+key, value)
 	}

@@ -24,7 +24,9 @@ func (r *rig) idOnlyTable(mapping string) {
 	r.exec("CREATE INDEX jobs_state ON jobs (state, id)")
 	file := filepath.Join(r.dir, "jobs.yaml")
 	require.NoError(r.t, os.WriteFile(file, []byte(mapping), 0o600))
-	r.set("config", file)
+	if r.set("config", file); r.release == nil {
+		r.useSettings("outbox.order_by=id outbox.event_id_prefix=none")
+	}
 	r.ok("schema", "apply")
 }
 
