@@ -187,6 +187,9 @@ func TestUpgrade_LoadsGeneratedAndShippedFiles(t *testing.T) {
 					var text []byte
 					text, err = os.ReadFile(path)
 					for i, m := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(text, -1) {
+						if strings.Contains(string(m[1]), "preset: spring-modulith") { // The upgrade step chooses a listener.
+							m[1] = []byte(strings.Replace(string(m[1]), "preset: spring-modulith", "preset: spring-modulith\n  where: {listener_id: kafka}", 1))
+						}
 						rel.requireSameSettings(t, requiredSettings, "-c", deployTempFile(t, fmt.Sprint(filepath.Base(path), i), string(m[1])))
 					}
 				}

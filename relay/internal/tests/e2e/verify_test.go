@@ -49,7 +49,7 @@ func TestVerifyFindsAndRepairsFaults(t *testing.T) {
 				r.insert(12, 3)
 				r.ok("run", "--until-drained")
 				require.EqualValues(t, 12, r.verifyReport(0, "--since", "1h").Checked)
-				require.Zero(t, r.verifyReport(0, "--since", "2001-01-01", "--until", "1h").Checked)
+				require.Zero(t, r.verifyReport(0, "--since", "2001-01-01", "--until", "1h", "--set", "outbox.time_zone=UTC").Checked)
 				require.Equal(t, "identical", r.traceOf("e5").Record.State)
 
 				records := r.records()
