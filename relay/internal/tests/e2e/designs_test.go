@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -116,6 +117,10 @@ func (d tableDesign) checkRows(r *rig) {
 func TestDesigns_RelayUnaltered(t *testing.T) {
 	eachDesign(t, "cap/mysql", func(_ *testing.T, r *rig, d tableDesign) {
 		prefix := d.configure(r)
+		// Many designs record only a time, or ids that their library assigns.
+		if stdout, _, _ := r.run("doctor", "--set", "http.listen=off"); strings.Contains(stdout, "order.unrecorded") {
+			r.set("outbox.order_by", regexp.MustCompile(`you accept it, set outbox.order_by: (.+)`).FindStringSubmatch(stdout)[1])
+		}
 		r.ok("schema", "apply")
 		r.drainLog()
 		d.insert(r, d.Pending, 7)

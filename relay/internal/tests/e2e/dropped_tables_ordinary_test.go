@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -105,6 +107,7 @@ func TestDropGuard_AllowsAMappingThatNoLongerNeedsACompanion(t *testing.T) {
 			d.set("outbox.states."+key, value)
 		}
 		d.exec("CREATE INDEX box_status ON box (status, id)")
+		d.env = slices.DeleteFunc(d.env, func(v string) bool { return strings.HasPrefix(v, "POSTRIDER_OUTBOX_ORDER_BY=") })
 		d.drop()
 		d.drainLog()
 		d.requirePublished("e1", "e2")

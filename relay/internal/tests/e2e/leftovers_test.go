@@ -90,7 +90,7 @@ func TestLeftovers_NullColumnsAndZeroDates(t *testing.T) {
 		id := "INTEGER PRIMARY KEY"
 		switch {
 		case r.isPostgres():
-			timeType, zero = "TIMESTAMP", "'-infinity'"
+			id, timeType, zero = "SERIAL PRIMARY KEY", "TIMESTAMP", "'-infinity'"
 		case r.server != onSQLite:
 			id, insert = id+" AUTO_INCREMENT", "INSERT IGNORE"
 		}
