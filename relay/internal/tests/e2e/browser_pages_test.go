@@ -88,7 +88,7 @@ func TestBrowser_EveryPageShowsMarkupAsText(t *testing.T) {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, onPostgres)
-			r.ownTable()
+			r.ok("schema", "apply", "--payload", "bytes")
 			r.insertMarkup()
 			b := r.newBrowser(r.serveConsoleBehindProxy(), chromedp.IgnoreCertErrors, chromedp.Flag("accept-lang", language))
 			r.rejectInConsumer("consumer" + imageMarkup)

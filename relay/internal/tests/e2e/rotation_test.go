@@ -134,6 +134,7 @@ func TestRotatedPassword_MappedTable(t *testing.T) {
 	eachDatabase(t, nil, func(t *testing.T, r *rig) {
 		a := r.passwordAccount()
 		r.set("outbox.columns.id", "event_id")
+		r.set("outbox.order_by", "created_at")
 		r.set("relay.claim", "single")      // reopens everything when its session ends
 		r.set("record.profile", "debezium") // its encoder has a connection of its own
 		p := r.start("run")
