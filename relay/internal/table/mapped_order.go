@@ -82,7 +82,7 @@ func (s *Store) isCounter(name string) bool {
 
 func (s *Store) orderAdvice(ctx context.Context) (advice db.OrderAdvice, err error) {
 	for _, c := range s.Columns {
-		if advice.Counter == "" && s.isCounter(c.Name) {
+		if advice.Counter == "" && s.isCounter(c.Name) && !c.LeavesBlocks && c.CachedSequence == "" {
 			advice.Counter = c.Name
 		}
 	}

@@ -72,7 +72,7 @@ func requireLatencies(t *testing.T, s scheduler) {
 		list := s.ok("events", "list", "--status=SENT")
 		return strings.Contains(list, "backlog") && strings.Contains(list, "overdue")
 	})
-	s.ok("events", "replay", "backlog")
+	s.ok("events", "replay", "backlog", "--no-header")
 	s.ok("events", "replay", "overdue", "--no-header")
 	require.Equal(t, 1+2, relay.latencyInDays(4), "replays add nothing")
 }

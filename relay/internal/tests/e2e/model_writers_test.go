@@ -57,15 +57,15 @@ func (a *applications) play(random *rand.Rand) {
 		a.exec(fmt.Sprintf("INSERT INTO aggregates VALUES (%d, 0)", key))
 	}
 	step := 1 + 2*random.IntN(2)
-	if a.isPostgres() {
-		a.exec(fmt.Sprint("ALTER SEQUENCE IF EXISTS outbox_events_id_seq INCREMENT BY ", step))
-	}
 	a.set("relay.batch", []string{"3", "500"}[random.IntN(2)])
 	proxy := new(tcpProxy)
 	if a.server != onSQLite {
 		proxy = a.proxyDatabase()
 	}
 	relay := a.startRelay()
+	if a.isPostgres() { // A first start would refuse this.
+		a.exec(fmt.Sprint("ALTER SEQUENCE IF EXISTS outbox_events_id_seq INCREMENT BY ", step))
+	}
 	proxy.drops.Store(atRandom(random.Uint64(), 100))
 	a.work(random, step, false)
 	proxy.drops.Store(nil)

@@ -176,6 +176,7 @@ func TestOrder_ParkedScheduledEventWaitsForTheLogThatPrecedesIt(t *testing.T) {
 
 func TestScheduled_PostponedByAnUpdateIsSentAtItsNewTime(t *testing.T) {
 	eachScheduler(t, "", func(t *testing.T, s scheduler) {
+		s.set("outbox.schedule_margin", "2s")
 		due := time.Now().Add(4 * time.Second)
 		s.write("postponed", due)
 		s.write("kept", due)
