@@ -65,5 +65,8 @@ func (b *Inbox) since(r Record) (from time.Time, age time.Duration, known bool) 
 	for _, h := range r.Headers {
 		r.Time = replaytime.Earliest(r.Time, h.Name, h.Value)
 	}
-	return r.Time.Add(-aheadAtMost), time.Since(r.Time), !r.Time.IsZero()
+	if r.Time.IsZero() { // It may be of any age.
+		r.Time = time.Unix(0, 0)
+	}
+	return r.Time.Add(-aheadAtMost), time.Since(r.Time), true
 }

@@ -113,6 +113,10 @@ func (b *Inbox) refuseOld(ctx context.Context, tx outbox.Tx, r Record) error {
 	if rows == 0 {
 		return nil
 	}
+	if from.Unix() < 0 && r.Time.IsZero() {
+		return fmt.Errorf("%w, or may be: group %s's rows are pruned from %s, and the event has no time; call Apply with Record.Time instead of Once",
+			ErrBeforeHorizon, b.group, b.table.name)
+	}
 	var scheduled string
 	if b.table.day != "" {
 		scheduled = "\nthe age is that of the event id; give a scheduled event an id with its due time, as outbox.NewIDAt does"

@@ -68,6 +68,8 @@ func (b *Inbox) Group() string { return b.group }
 // tells. A duplicate is no error, handle is not called, and the transaction stays usable on every
 // database. While another transaction that notes the same event is open, Once waits for its end.
 //
+// Once fails with ErrBeforeHorizon for every new event of a group that has been pruned. Use Apply there.
+//
 // After an error, handle's included, the caller rolls back (to a savepoint set before Once, or
 // altogether): the note must not commit without the effect. Errors of handle are returned as they
 // are. An open conflict may also surface as the database's own retriable error: a serialisation
@@ -78,7 +80,7 @@ func (b *Inbox) Once(
 	return b.Apply(ctx, tx, Record{EventID: eventID}, handle)
 }
 
-// Apply does what Once does for the event of a record. When the record's Time is given and lies before the
+// Apply does what Once does for the event of a record. When the record's Time is zero or lies before the
 // horizon of Prune, so that nothing tells whether the event was applied, the error is ErrBeforeHorizon and
 // the transaction is as it was.
 func (b *Inbox) Apply(ctx context.Context, tx outbox.Tx, r Record, handle func(ctx context.Context) error) (fresh bool, err error) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/outbox"
 )
@@ -41,7 +42,7 @@ func TestInbox_Once_Statements(t *testing.T) {
 	} {
 		tx := &fake{rows: 1}
 		ran := false
-		fresh, err := New(c.dialect, "g", c.options).Once(t.Context(), tx, "e-1", func(context.Context) error { ran = true; return nil })
+		fresh, err := New(c.dialect, "g", c.options).Apply(t.Context(), tx, Record{EventID: "e-1", Time: time.Now()}, func(context.Context) error { ran = true; return nil })
 		if err != nil || !fresh || !ran {
 			t.Errorf("%s: %v, %v", c.dialect, fresh, err)
 		}

@@ -22,8 +22,6 @@ func consume(ctx context.Context, db *sql.DB, brokers []string) error {
 		DB:      db,
 		Dialect: dialect,
 	}
-	options.Handler = consumer.TypesOr(consumer.RetryUnknown, consumer.Handle(reserve), consumer.Ignore("OrderInvoiced"))
-	options.Retry = consumer.PatientRetry()
-	options.CreateTopics = &consumer.CreateTopics{}
+	options.Handler = consumer.Types(consumer.Handle(reserve), consumer.Ignore("OrderInvoiced"))
 	return consumer.New(options).Run(ctx)
 }

@@ -76,7 +76,7 @@ var metrics = observe.NewMetrics()
 
 func newConsumer(pool *pgxpool.Pool, kafka ...kgo.Opt) *consumer.Consumer {
 	return consumerpgx.New(pool, consumer.Options{
-		Group: "shop", Topics: []string{"Order-events"}, Kafka: kafka, CreateTopics: &consumer.CreateTopics{}, Hooks: metrics.Hooks(),
-		Handler: consumer.TypesOr(consumer.RetryUnknown, consumerpgx.Handle(issueInvoice), consumerpgx.Handle(recordInvoice)),
+		Group: "shop", Topics: []string{"Order-events"}, Kafka: kafka, Hooks: metrics.Hooks(),
+		Handler: consumer.Types(consumerpgx.Handle(issueInvoice), consumerpgx.Handle(recordInvoice)),
 	})
 }

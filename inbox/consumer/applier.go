@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,7 +31,7 @@ type applier struct {
 	parked  parkedTable
 	skipped skippedTypes
 
-	unknownRetry Retry // It replaces Retry for an event whose type has no handler.
+	parkedByTopic sync.Map // Its values are *keyqueue.ParkedKeys.
 
 	duplicates atomic.Bool // The last transaction met a duplicate, so a pipeline would probably fail.
 
@@ -40,8 +41,8 @@ type applier struct {
 	databaseDown atomic.Bool // That check has failed.
 }
 
-func newApplier(o *Options) *applier {
-	a := &applier{Options: o, parked: newParkedTable(o.Dialect, o.ParkedTable), backoff: o.Retry.backoff(), unknownRetry: o.Retry}
+func newApplier(o *Options, standardInbox bool) *applier {
+	a := &applier{Options: o, parked: newParkedTable(o, standardInbox), backoff: o.Retry.backoff()}
 	a.pool = txn.NewPool(txn.Config{DB: o.DB, Dialect: o.Dialect, TxOptions: o.TxOptions, MaxConcurrency: o.MaxConcurrency,
 		StallAfter: max(o.SlowHandler, consumerlink.MinStall), Health: &a.health, Log: o.Logger})
 	return a
@@ -97,7 +98,7 @@ func (a *applier) concludeBatch(b batch, result failure.Attempt, took time.Durat
 	var action failure.Action
 	if result.Err != nil {
 		action, _ = failure.Decide(result, failure.History{}, time.Now(), a.TimeoutGrace)
-		a.Logger.Debug("batch failed; splitting it", "events", len(b), "error", result.Err)
+		a.Logger.Debug("batch failed; splitting it", "events", len(b), "error", result.Reduced().Err)
 	}
 	oneFailed := (action == failure.Fail || action == failure.Delay) && slices.ContainsFunc(b, func(j *job) bool { return j.handlerFailed })
 	for _, j := range b {

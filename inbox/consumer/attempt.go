@@ -23,7 +23,8 @@ type attempt struct {
 	limit time.Duration // How long one event may hold up other keys, or zero if there are none.
 	slow  *time.Timer   // It enforces the limit.
 
-	witness *job // On MySQL, the fence's record of this event shows whether the transaction has committed.
+	witness *job     // The fence's record of this event shows whether the transaction has committed.
+	marked  []string // See unfinished.go.
 }
 
 // attempt applies events, and marks the jobs that it has committed.
@@ -73,7 +74,7 @@ func (t *attempt) run(ctx context.Context) error {
 	}
 	t.record(len(t.jobs), nil)
 	t.duplicates.Store(slices.ContainsFunc(t.jobs, func(j *job) bool { return !j.fresh }))
-	return nil
+	return t.findUnfinished(ctx)
 }
 
 // record marks the first jobs as committed. If err leaves the outcome of the others unknown, they are in doubt.

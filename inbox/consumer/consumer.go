@@ -31,11 +31,7 @@ func New(options Options) *Consumer {
 		c.o.Fence, c.err = box, box.Err()
 	}
 	if c.err == nil {
-		c.applier = newApplier(&c.o)
-		// The default would dead-letter a new type before any deploy ends, unless retry topics provide the wait.
-		if options.Retry == (Retry{}) && len(options.RetryTopics) == 0 && !c.o.holds() {
-			c.applier.unknownRetry = PatientRetry().withDefaults()
-		}
+		c.applier = newApplier(&c.o, options.Fence == nil && options.Inbox.Table == "" && options.Inbox.Columns == inbox.Columns{})
 		c.applier.member = newMember(c.applier)
 	}
 	return c
@@ -44,7 +40,7 @@ func New(options Options) *Consumer {
 func newMember(a *applier) *member.Member {
 	_, watermark := a.Fence.(*inbox.Watermark)
 	c := member.Config{
-		Group: a.Group, InstanceID: a.InstanceID, Topics: a.Topics, CreateTopics: (*member.TopicLayout)(a.CreateTopics), Kafka: a.Kafka,
+		Group: a.Group, InstanceID: a.InstanceID, Topics: a.Topics, CreateTopics: member.TopicLayout(*a.CreateTopics), Kafka: a.Kafka,
 		FromLatest: a.Start == Latest, ContinueOnLoss: a.OffsetLost == ContinueOnLoss, KeylessUnordered: a.KeylessUnordered,
 		IDsByOffset: watermark || a.ID.Missing == inbox.IDFromPosition,
 		Concurrency: a.Concurrency, Batch: a.Batch, MaxBufferedBytes: a.MaxBufferedBytes, PipelineDepth: 1,

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -16,7 +17,7 @@ import (
 	"github.com/postrider/postrider/internal/replaytime"
 )
 
-// maxParkedID is the parked table's limit, in bytes. An event with a longer id is parked under its position.
+// maxParkedID is the parked table's limit, in bytes. An event whose id is longer, or is not text, is parked under its position.
 const maxParkedID = 255
 
 // read decodes an item for one attempt.
@@ -51,7 +52,7 @@ func (o *Options) read(from *member.Partition, it *keyqueue.Item) *job {
 		e.ID = j.id
 	}
 	j.record.EventID, j.id = e.ID, e.ID
-	if e.ID == "" || len(e.ID) > maxParkedID {
+	if e.ID == "" || len(e.ID) > maxParkedID || !utf8.ValidString(e.ID) || strings.Contains(e.ID, "\x00") {
 		j.id, _ = inbox.IDSource{Headers: []string{}, Path: "-", Missing: inbox.IDFromPosition}.ID(j.record)
 	}
 	j.event = e

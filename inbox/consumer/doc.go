@@ -3,10 +3,10 @@
 // Events of one key run in order, and different keys run concurrently.
 //
 //	err := consumer.New(consumer.Options{
-//		Group: "points", Topics: []string{"Order-events"}, CreateTopics: &consumer.CreateTopics{},
+//		Group: "points", Topics: []string{"Order-events"},
 //		Kafka: []kgo.Opt{kgo.SeedBrokers("localhost:9092")},
-//		DB: db, Dialect: outbox.Postgres, Retry: consumer.PatientRetry(),
-//		Handler: consumer.TypesOr(consumer.RetryUnknown, consumer.On("OrderPaid", addPoints), consumer.Ignore("OrderViewed")),
+//		DB: db, Dialect: outbox.Postgres,
+//		Handler: consumer.Types(consumer.On("OrderPaid", addPoints), consumer.Ignore("OrderViewed")),
 //	}).Run(ctx)
 //
 // Create the tables first, with "postrider schema apply --only inbox". For pgx, see package consumerpgx.

@@ -47,8 +47,7 @@ func Example() {
 		Kafka:   []kgo.Opt{kgo.SeedBrokers(os.Getenv("KAFKA_BROKER"))},
 		DB:      db,
 		Dialect: outbox.Postgres,
-		Retry:   consumer.PatientRetry(),
-		Handler: consumer.TypesOr(consumer.RetryUnknown, consumer.On("OrderCreated", reserve), consumer.Ignore("OrderShipped")),
+		Handler: consumer.Types(consumer.On("OrderCreated", reserve), consumer.Ignore("OrderShipped")),
 	}).Run(ctx)
 	if err != nil {
 		log.Print(err)

@@ -109,7 +109,7 @@ func (a *applier) park(j *job) bool {
 		if err != nil || applied {
 			return err
 		}
-		j.from.Parked.Set(inbox.KeyText(j.event.Key), true)
+		defer a.parkedIn(j.event.Topic).Add(inbox.KeyText(j.event.Key))
 		return tx.Commit()
 	})
 	if j.copy.parked = result.Err == nil; !j.copy.parked {

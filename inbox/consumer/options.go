@@ -73,7 +73,7 @@ type Retry struct {
 }
 
 // PatientRetry outlasts a rolling deploy or an outage of another service: an event gets 40 attempts in about 14 minutes,
-// while only its key waits. The default Retry gives up after three attempts, in less than a second.
+// while only its key waits. It is the default, unless there are RetryTopics.
 func PatientRetry() Retry { return Retry{Attempts: 40, Max: 30 * time.Second} }
 
 func (r Retry) withDefaults() Retry {
@@ -115,7 +115,7 @@ type Options struct {
 	Dialect   outbox.Dialect // its SQL dialect
 	TxOptions *sql.TxOptions // for each transaction; defaults to the driver's
 
-	Handler Handler // usually from TypesOr
+	Handler Handler // usually from Types
 	// BatchHandler replaces Handler, and gets up to Batch events in one call. With a Fence, it gets one at a time.
 	BatchHandler BatchHandler
 	// StatementHandler replaces Handler, and returns statements instead of executing them.
@@ -161,9 +161,9 @@ type Options struct {
 	// Defaults to 1, or to 100 with a BatchHandler. The limit is 1000.
 	Batch int
 
-	Retry       Retry        // if no field is set and there are no RetryTopics, RetryUnknown uses PatientRetry
+	Retry       Retry        // PatientRetry, if no field is set and there are no RetryTopics
 	RetryTopics []RetryTopic // defaults to none
-	// CreateTopics, if set, creates missing dead-letter and retry topics. Otherwise Ready reports them.
+	// CreateTopics says how missing dead-letter and retry topics are created. Defaults to its zero value.
 	CreateTopics    *CreateTopics
 	DeadLetterTopic string // defaults to "<group>.dead"; NoDeadLetters for none
 	OnFailure       Policy // defaults to Park
@@ -219,6 +219,10 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.SlowHandler, 30*time.Second)
 	setDefault(&o.CommitInterval, time.Second)
 	setDefault(&o.ShutdownTimeout, 30*time.Second)
+	setDefault(&o.CreateTopics, &CreateTopics{})
+	if len(o.RetryTopics) == 0 { // Otherwise they provide the wait.
+		setDefault(&o.Retry, PatientRetry())
+	}
 	o.Retry = o.Retry.withDefaults()
 	o.RetryTopics = slices.Clone(o.RetryTopics)
 	for i := range o.RetryTopics {

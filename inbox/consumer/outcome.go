@@ -29,7 +29,7 @@ func (a *applier) conclude(j *job, result failure.Attempt, took time.Duration) {
 		j.waits = 0
 		j.waiting.Release()
 	}
-	if action != failure.Requeue && classOf(result.Err) != ClassBehind {
+	if result = result.Reduced(); action != failure.Requeue && classOf(result.Err) != ClassBehind {
 		j.tried++
 	}
 	switch action {
@@ -108,13 +108,9 @@ func (a *applier) fail(j *job, err error, took time.Duration) {
 		return a.health.ReportWait(j.from.Ctx, &j.held, problemHeld(j.from.At.Topic),
 			fmt.Errorf("%s is held after %d attempts (%s): %w; later events of its key are blocked", j, j.event.Attempt, class, err))
 	}
-	retry := a.Retry
-	if errors.Is(err, errNoHandler) {
-		retry = a.unknownRetry
-	}
 	switch {
-	case !IsPermanent(err) && j.failures < retry.Attempts:
-		a.retryIn(j, retry.backoff().Delay(j.failures), took)
+	case !IsPermanent(err) && j.failures < a.Retry.Attempts:
+		a.retryIn(j, a.backoff.Delay(j.failures), took)
 		log.Warn("event failed; retrying", "error", err)
 		if j.item.Due.Sub(j.firstFailure) > a.pool.StallAfter {
 			hold()

@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -18,11 +17,17 @@ import (
 
 // parkedTable holds the statements for the table of unapplied events that are in a retry or dead-letter topic.
 type parkedTable struct {
-	insert, remove, own, any, earlier, keys, release string
+	name, insert, remove, own, any, earlier, keys, applied, release string
 }
 
-func newParkedTable(d outbox.Dialect, name string) parkedTable {
-	quoted, _ := d.QuoteTable(name)
+func newParkedTable(o *Options, standardInbox bool) parkedTable {
+	d := o.Dialect
+	quoted, _ := d.QuoteTable(o.ParkedTable)
+	// Only the libraries for Python and Spring have left rows of applied events, and they know only the standard inbox.
+	applied := "1 = 0"
+	if standardInbox {
+		applied = "EXISTS (SELECT 1 FROM inbox_events e WHERE e.consumer_group = p.consumer_group AND e.event_id = p.event_id)"
+	}
 	bind := func(query string) string {
 		query = strings.ReplaceAll(query, "TABLE", quoted)
 		for n := 1; d == outbox.Postgres && strings.Contains(query, "?"); n++ {
@@ -34,8 +39,9 @@ func newParkedTable(d outbox.Dialect, name string) parkedTable {
 	if d == outbox.MySQL || d == outbox.MariaDB {
 		conflict = " ON DUPLICATE KEY UPDATE consumer_group = consumer_group"
 	}
-	const ofKey = "SELECT 1 FROM TABLE WHERE consumer_group = ? AND topic = ? AND record_key = ? AND event_id <> ?"
+	ofKey := "SELECT event_id, " + applied + " FROM TABLE p WHERE consumer_group = ? AND topic = ? AND record_key = ? AND event_id <> ?"
 	return parkedTable{
+		name: quoted,
 		insert: bind("INSERT INTO TABLE (consumer_group, event_id, topic, record_key, kafka_partition, kafka_offset)" +
 			" VALUES (?, ?, ?, ?, ?, ?)" + conflict),
 		remove:  bind("DELETE FROM TABLE WHERE consumer_group = ? AND event_id = ?"),
@@ -43,32 +49,15 @@ func newParkedTable(d outbox.Dialect, name string) parkedTable {
 		own:     bind("SELECT 1 FROM TABLE WHERE consumer_group = ? AND event_id = ?"),
 		any:     bind(ofKey + " LIMIT 1"),
 		earlier: bind(ofKey + " AND kafka_partition = ? AND kafka_offset < ? LIMIT 1"),
+		applied: bind("SELECT event_id FROM TABLE p WHERE consumer_group = ? AND topic = ? AND " + applied + " LIMIT 1000"),
 		keys: bind("SELECT DISTINCT record_key FROM TABLE WHERE consumer_group = ? AND topic = ? LIMIT " +
 			strconv.Itoa(keyqueue.MaxParkedKeys+1)),
 	}
 }
 
-// parkedKeys returns a topic's parked keys, and at most one more than a partition remembers.
-func (a *applier) parkedKeys(ctx context.Context, topic string) (keys []string, err error) {
-	if a.holds() {
-		return nil, nil
-	}
-	rows, err := a.DB.QueryContext(ctx, a.parked.keys, a.Group, topic)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", a.ParkedTable, err)
-	}
-	defer rows.Close()
-	for err == nil && rows.Next() {
-		var key sql.NullString
-		err = rows.Scan(&key)
-		keys = append(keys, key.String)
-	}
-	return keys, cmp.Or(err, rows.Err())
-}
-
 // mayBeParked is always true for a copy, because its key was parked by the owner of another partition.
 func (a *applier) mayBeParked(j *job) bool {
-	return !a.holds() && (j.wasParked || j.from.Parked.MayHave(inbox.KeyText(j.event.Key)))
+	return !a.holds() && (j.wasParked || a.parkedIn(j.event.Topic).MayHave(inbox.KeyText(j.event.Key)))
 }
 
 // checkParking returns true for a redelivered event that is already parked, and an error for one that must be parked
@@ -99,6 +88,8 @@ func (t *attempt) checkParking(ctx context.Context, j *job) (parked bool, err er
 	if !j.unapplied && t.usesInbox(j) {
 		if j.unapplied, err = t.Fence.Apply(ctx, t.tx, j.record, doNothing); err != nil && !errors.Is(err, inbox.ErrEventID) {
 			return false, err
+		} else if err == nil && !j.unapplied { // It is a duplicate, whatever has happened to its key since.
+			return false, nil
 		}
 	}
 	return false, reason
@@ -122,6 +113,11 @@ func (a *applier) dateCopy(ctx context.Context, j *job) error {
 
 // lookUpParked reports whether an original record is parked itself, or else whether the event is behind a parked one.
 func (a *applier) lookUpParked(ctx context.Context, j *job) (parked, behind bool, err error) {
+	if !a.holds() && !j.wasParked {
+		if err := a.parkedIn(j.event.Topic).Refresh(func() ([]string, error) { return a.parkedKeys(ctx, j.event.Topic) }); err != nil {
+			return false, false, err
+		}
+	}
 	if !a.mayBeParked(j) {
 		return false, false, nil
 	}
@@ -139,9 +135,7 @@ func (a *applier) lookUpParked(ctx context.Context, j *job) (parked, behind bool
 	if j.wasParked {
 		query, args = a.parked.earlier, append(args, j.event.Partition, j.event.Offset)
 	}
-	if behind, err = a.exists(ctx, query, args...); err == nil && !behind && !j.wasParked {
-		j.from.Parked.Set(key, false)
-	}
+	behind, err = a.isBlocked(ctx, query, args...)
 	return false, behind && a.OnFailure == Park, err
 }
 
@@ -172,6 +166,9 @@ func (t *attempt) unpark(ctx context.Context, j *job) error {
 	err := t.insertParked(ctx, t.tx, j)
 	if err == nil {
 		err = t.exec(ctx, purpose, t.parked.remove, t.Group, j.id)
+	}
+	if ids := t.markers(batch{j}); err == nil && j.discard && len(ids) > 0 {
+		err = t.exec(ctx, purpose, "DELETE "+t.markerRows(ids))
 	}
 	// A discarded event gets an inbox row, in case its original is read again. A watermark would discard older events too.
 	if err == nil && j.discard && t.usesInbox(j) {

@@ -64,13 +64,7 @@ func (a *applier) Prepare(p *member.Partition) bool {
 	var state tries
 	defer state.waiting.Release()
 	for !a.isOwnTopic(p.At.Topic) {
-		result := a.pool.Run(p.Ctx, nil, func(ctx context.Context, _ *txn.Tx) error {
-			keys, err := a.parkedKeys(ctx, p.At.Topic)
-			for _, key := range keys {
-				p.Parked.Set(key, true)
-			}
-			return err
-		})
+		result := a.pool.Run(p.Ctx, nil, func(ctx context.Context, _ *txn.Tx) error { return a.loadParked(ctx, p.At.Topic) })
 		if result.Err == nil {
 			break
 		} else if wait.For(p.Ctx.Done(), a.reportOwnFailure(p.Ctx, &state, result.Err, "partition is waiting for the database")) {

@@ -108,13 +108,12 @@ const (
 	// as a warning, and Hooks.Skipped counts the events. It suits another team's topic, whose types you cannot list.
 	SkipUnknown
 	// RetryUnknown makes it an ordinary failure. In a rolling deploy, the event then waits for a replica that has the
-	// handler, for as long as Options.Retry and RetryTopics last, or PatientRetry if both are unset. List the types to leave
-	// out with Ignore.
+	// handler, for as long as Options.Retry and RetryTopics last. List the types to leave out with Ignore.
 	RetryUnknown
 )
 
-// Types is TypesOr with RefuseUnknown.
-func Types(registrations ...Registration) Handler { return TypesOr(RefuseUnknown, registrations...) }
+// Types is TypesOr with RetryUnknown.
+func Types(registrations ...Registration) Handler { return TypesOr(RetryUnknown, registrations...) }
 
 // TypesOr returns a handler that calls the registration for each event's type, and applies a policy to other types.
 // A wrong registration, such as a second one for a type, makes Run fail.
@@ -141,7 +140,7 @@ func TypesOr(unknown Unknown, registrations ...Registration) Handler {
 		case found:
 			return handle(ctx, tx, e)
 		case e.Type == "":
-			return Permanent(errors.New("the record has no event type\n" +
+			return classify(ClassUndecodable, errors.New("the record has no event type\n"+
 				`name its header in Options.TypeHeaders, or register a handler for the type ""`))
 		case unknown == SkipUnknown:
 			markSkipped(ctx, e)

@@ -71,12 +71,12 @@ func TestHandle_MistakenTypeFailsAtStart(t *testing.T) {
 	}
 }
 
-func TestPatientRetry_LastsAboutFourteenMinutes(t *testing.T) {
+func TestDefaultRetry_LastsAboutFourteenMinutes(t *testing.T) {
 	t.Parallel()
-	r := Options{Retry: PatientRetry()}.withDefaults().Retry
+	r := Options{}.withDefaults().Retry
 	var total time.Duration
 	for n := 1; n < r.Attempts; n++ {
-		total += newApplier(&Options{Retry: r}).backoff.Delay(n)
+		total += r.backoff().Delay(n)
 	}
 	if total < 12*time.Minute || total > 16*time.Minute {
 		t.Errorf("the attempts take %s", total)

@@ -35,6 +35,9 @@ type Beginner interface {
 	BeginExec(ctx context.Context, db *sql.DB, query string, args []any) (*sql.Tx, sql.Result, error)
 }
 
+// Probe fails unless PostgreSQL has a transaction that can commit. A driver that knows as much need not send it.
+const Probe = "SAVEPOINT postrider_probe"
+
 // MinStall is the shortest wait that counts as a stall, however low Options.SlowHandler is. Only tests change it.
 var MinStall = 30 * time.Second
 

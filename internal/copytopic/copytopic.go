@@ -4,6 +4,7 @@ package copytopic
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,6 +21,18 @@ const MaxBytes = 100<<20 - 4096
 // for the broker's default, and replication for owntopic's. A broker's refusal wraps its kerr error.
 func Create(ctx context.Context, client kmsg.Requestor, name string, partitions int32, replication int16) error {
 	return owntopic.Create(ctx, client, name, replication, func(r owntopic.Replication) error {
+		return createLargest(ctx, client, name, partitions, r)
+	})
+}
+
+// CreateKept is Create for a dead-letter topic, whose records never expire unless the cluster refuses that.
+func CreateKept(ctx context.Context, client kmsg.Requestor, name string, partitions int32, replication int16) error {
+	return owntopic.Create(ctx, client, name, replication, func(r owntopic.Replication) error {
+		kept := owntopic.Replication{Factor: r.Factor, Configs: map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}}
+		maps.Copy(kept.Configs, r.Configs)
+		if err := createLargest(ctx, client, name, partitions, kept); !owntopic.RefusesSettings(err) {
+			return err
+		}
 		return createLargest(ctx, client, name, partitions, r)
 	})
 }

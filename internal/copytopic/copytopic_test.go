@@ -39,3 +39,35 @@ func TestCreate_StaysWithinClusterPolicy(t *testing.T) {
 		}
 	}
 }
+
+// retainingCluster refuses a retention if it is strict.
+type retainingCluster struct {
+	strict    bool
+	retention string
+}
+
+func (c *retainingCluster) Request(_ context.Context, r kmsg.Request) (kmsg.Response, error) {
+	c.retention = ""
+	for _, config := range r.(*kmsg.CreateTopicsRequest).Topics[0].Configs {
+		if config.Name == "retention.ms" {
+			c.retention = *config.Value
+		}
+	}
+	topics := make([]kmsg.CreateTopicsResponseTopic, 1)
+	if c.strict && c.retention != "" {
+		topics[0].ErrorCode = kerr.PolicyViolation.Code
+	}
+	return &kmsg.CreateTopicsResponse{Topics: topics}, nil
+}
+
+func TestCreateKept_NeverExpiresWhereTheClusterAllows(t *testing.T) {
+	for strict, want := range map[bool]string{false: "-1", true: ""} {
+		cluster := &retainingCluster{strict: strict}
+		if err := CreateKept(t.Context(), cluster, "g.dead", 1, 1); err != nil || cluster.retention != want {
+			t.Errorf("strict %t: got %q, error %v", strict, cluster.retention, err)
+		}
+		if err := Create(t.Context(), cluster, "g.replay", 1, 1); err != nil || cluster.retention != "" {
+			t.Errorf("a replay topic got %q, error %v", cluster.retention, err)
+		}
+	}
+}

@@ -116,8 +116,10 @@ func mysqlCause(err error) cause {
 // RolledBack reports whether err holds an error with which MySQL rolls back the whole transaction.
 func RolledBack(err error) bool { return hasMySQLCode(err, "1020", "1213", "3101") }
 
-// NoSavepoint reports whether MySQL has said that a savepoint does not exist.
-func NoSavepoint(err error) bool { return hasMySQLCode(err, "1305") }
+// NoTransaction reports whether a statement about a savepoint has failed because its transaction is gone.
+func NoTransaction(err error) bool {
+	return hasMySQLCode(err, "1305") || HasSQLState(err, "25P01") || err != nil && strings.Contains(err.Error(), "no such savepoint")
+}
 
 func hasMySQLCode(err error, codes ...string) bool {
 	if err == nil {

@@ -151,6 +151,14 @@ func (a Attempt) cause() cause {
 	return disconnect
 }
 
+// Reduced applies Reduce to an error that the user's code can have caused.
+func (a Attempt) Reduced() Attempt {
+	if a.Phase == Handler || a.Phase == Commit || errors.As(a.Err, new(*Classified)) {
+		a.Err = Reduce(a.Err)
+	}
+	return a
+}
+
 // SuggestsFailover reports whether the pool's other connections may lead to a former primary too.
 func (a Attempt) SuggestsFailover() bool {
 	return errors.Is(a.Err, ErrSilent) || statedCause(a.Dialect, a.Err) == readOnly

@@ -16,6 +16,11 @@ func CreateTopic(client *kgo.Client, topic string) string {
 	return command(client, "kafka-topics.sh", "--create", "--topic", topic)
 }
 
+// AlterTopic returns the command that sets a topic's configs, which commas separate.
+func AlterTopic(client *kgo.Client, topic, configs string) string {
+	return command(client, "kafka-configs.sh", "--alter", "--topic", topic, "--add-config", configs)
+}
+
 // ResetOffsets returns the command that moves a group's offsets. The flags say which, and where to.
 func ResetOffsets(client *kgo.Client, group string, flags ...string) string {
 	return command(client, "kafka-consumer-groups.sh", slices.Concat([]string{"--group", group, "--reset-offsets"}, flags, []string{"--execute"})...)

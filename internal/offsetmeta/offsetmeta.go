@@ -128,6 +128,7 @@ func shorten(events []Event) []Event {
 
 // Decode reads either form of metadata, and returns false for that of another client.
 func Decode(metadata string) (r Report, ok bool) {
+	metadata = strings.TrimSuffix(metadata, "\x00") // Python's client appends it.
 	if topic, found := strings.CutPrefix(metadata, topicPrefix); found {
 		return Report{DeadLetterTopic: topic}, true
 	}

@@ -55,6 +55,13 @@ func TestEncode_FitsNamesThatGrowInJSON(t *testing.T) {
 	}
 }
 
+func TestDecode_ReadsWhatPythonsClientCommits(t *testing.T) {
+	t.Parallel()
+	if r, ok := Decode(`postrider waiting={"dead_letter_topic":"g.dead"}` + "\x00"); !ok || r.DeadLetterTopic != "g.dead" {
+		t.Errorf("got %+v, %v", r, ok)
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	for _, seed := range []string{"", "kgo-1", "postrider", "postrider dead-letter-topic=a", "postrider waiting={", `postrider waiting={"partitions":[{"events":[{}]}]}`} {
 		f.Add(seed)

@@ -104,7 +104,7 @@ func (a *app) createDeadLetterTopic(ctx context.Context) {
 	within, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	err := a.kafka.WithClient(within, func(client *kgo.Client) error {
-		return copytopic.Create(within, client, name, cmp.Or(create.Partitions, -1), cmp.Or(create.ReplicationFactor, -1))
+		return copytopic.CreateKept(within, client, name, cmp.Or(create.Partitions, -1), cmp.Or(create.ReplicationFactor, -1))
 	})
 	switch {
 	case err == nil:

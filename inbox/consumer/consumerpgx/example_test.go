@@ -39,7 +39,7 @@ func ExampleNew() {
 		Group:   "shipping",
 		Topics:  []string{"Order-events"},
 		Kafka:   []kgo.Opt{kgo.SeedBrokers(os.Getenv("KAFKA_BROKER"))},
-		Handler: consumer.TypesOr(consumer.RetryUnknown, consumerpgx.Handle(ship), consumer.Ignore("OrderCreated")),
+		Handler: consumer.Types(consumerpgx.Handle(ship), consumer.Ignore("OrderCreated")),
 	}).Run(ctx)
 	if err != nil {
 		log.Print(err)

@@ -56,6 +56,9 @@ func within(ctx context.Context, tx *sql.Tx, run func(pgx.Tx) error) error {
 }
 
 func (c *conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	if query == consumerlink.Probe && c.Conn().PgConn().TxStatus() == 'T' {
+		return driver.ResultNoRows, nil
+	}
 	if query == callQuery {
 		if call, ok := ctx.Value(callKey{}).(*call); ok {
 			call.ran, call.err = true, c.lend(ctx, call.run)

@@ -30,7 +30,7 @@ const (
 // newClient joins the group. The user's options override the first list, but not the second.
 func (m *Member) newClient() (*kgo.Client, error) {
 	options := []kgo.Opt{
-		kgo.Balancers(kgo.CooperativeStickyBalancer()),
+		kgo.Balancers(kgo.CooperativeStickyBalancer(), kgo.RangeBalancer()), // Python's client shares only the second.
 		kgo.MetadataMaxAge(metadataAge),
 		kgo.FetchMaxBytes(16 << 20), kgo.FetchMaxWait(fetchWait),
 		kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(maxCopyBytes),
@@ -78,8 +78,7 @@ type clientHooks struct{ m *Member }
 // OnGroupManageError is called between OnPartitionsLost and the next join.
 func (h clientHooks) OnGroupManageError(err error) {
 	if errors.Is(err, kerr.InconsistentGroupProtocol) {
-		err = fmt.Errorf("%w\nthe group's other members use another assignor; for the defaults of librdkafka, sarama or kafka-python, "+
-			"add kgo.Balancers(kgo.RangeBalancer()) to Options.Kafka", err)
+		err = fmt.Errorf("%w\nthe group's other members use another assignor; name it with kgo.Balancers in Options.Kafka", err)
 	}
 	if err = h.m.advertised.explain(err); !errors.Is(err, errStopping) && h.m.Health.Report(problemGroup, health.Outage(fmt.Errorf("not a member: %w", err))) {
 		h.m.Log.Warn("not a member of the group; rejoining", "error", err)

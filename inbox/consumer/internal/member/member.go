@@ -49,7 +49,7 @@ type Config struct {
 	Group, InstanceID            string
 	Topics, RetryTopics          []string
 	DeadLetterTopic, ReplayTopic string // Both are empty if failed events are held.
-	CreateTopics                 *TopicLayout
+	CreateTopics                 TopicLayout
 	Kafka                        []kgo.Opt
 
 	FromLatest, ContinueOnLoss, KeylessUnordered bool

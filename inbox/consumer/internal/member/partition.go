@@ -29,9 +29,8 @@ func (at TopicPartition) String() string {
 
 // Partition is one assignment of a partition, which lasts until it is revoked or lost.
 type Partition struct {
-	At     TopicPartition
-	Ctx    context.Context // It ends when the partition's handlers must stop.
-	Parked keyqueue.ParkedKeys
+	At  TopicPartition
+	Ctx context.Context // It ends when the partition's handlers must stop.
 
 	m            *Member
 	log          *slog.Logger

@@ -18,7 +18,7 @@ import (
 // metadataTimeout bounds one check of the topics.
 const metadataTimeout = 10 * time.Second
 
-// checkTopics reports the missing topics, and creates the group's own where Options.CreateTopics says so. Those count as
+// checkTopics reports the missing topics, and creates the group's own. Those count as
 // missing too, because the brokers learn of a new topic one after the other.
 func (m *Member) checkTopics(ctx context.Context) (topics []kmsg.MetadataResponseTopic, missing int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
@@ -37,8 +37,8 @@ func (m *Member) checkTopics(ctx context.Context) (topics []kmsg.MetadataRespons
 			continue
 		}
 		missing++
-		if !mine || m.CreateTopics == nil {
-			m.reportMissing(name, mine)
+		if !mine {
+			m.reportMissing(name)
 		} else if err := m.create(ctx, name); err != nil && m.Health.Report(problemTopic(name), err) {
 			m.Log.Error("cannot create a topic for the group's failed events", "topic", name, "error", err)
 		}
@@ -67,25 +67,26 @@ func (m *Member) describeTopics(ctx context.Context, names []string) ([]kmsg.Met
 	return slices.DeleteFunc(response.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.Topic == nil }), nil
 }
 
-func (m *Member) reportMissing(name string, own bool) {
+func (m *Member) reportMissing(name string) {
 	means := "nothing is consumed from it until it is created"
 	remedy := kafkatool.CreateTopic(m.client.Load(), name)
-	if own {
-		means, remedy = "failed events cannot be moved to it and block their keys until it is created",
-			fmt.Sprintf("%s --config max.message.bytes=%d; or set Options.CreateTopics", remedy, copytopic.MaxBytes)
-	}
 	if m.Health.Report(problemTopic(name), fmt.Errorf("does not exist: %s; create it: %s", means, remedy)) {
 		m.Log.Warn("topic does not exist", "topic", name, "meaning", means, "next", remedy)
 	}
 }
 
 func (m *Member) create(ctx context.Context, name string) error {
-	err := copytopic.Create(ctx, m.client.Load(), name, cmp.Or(m.CreateTopics.Partitions, -1), cmp.Or(m.CreateTopics.ReplicationFactor, -1))
+	create, configs := copytopic.Create, fmt.Sprint(" --config max.message.bytes=", copytopic.MaxBytes)
+	if name == m.DeadLetterTopic {
+		create, configs = copytopic.CreateKept, configs+" --config retention.ms=-1"
+	}
+	err := create(ctx, m.client.Load(), name, cmp.Or(m.CreateTopics.Partitions, -1), cmp.Or(m.CreateTopics.ReplicationFactor, -1))
 	switch {
 	case err == nil:
 		m.Log.Info("topic created", "topic", name)
 	case !errors.Is(err, kerr.TopicAlreadyExists): // It may exist before every broker knows of it.
-		return fmt.Errorf("create topic %s: %w", name, err)
+		return fmt.Errorf("create topic %s: %w; failed events block their keys until you create it: %s%s",
+			name, err, kafkatool.CreateTopic(m.client.Load(), name), configs)
 	}
 	return nil
 }

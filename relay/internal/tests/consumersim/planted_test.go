@@ -46,7 +46,7 @@ var plantedBugs = []planted{
 	{"a failed event's key goes on in the batch", []change{{"attempt.go", "return step(ctx, b) }); err != nil {", "return step(ctx, b) }); err != nil && !b[0].handlerFailed {"}}},
 	{"parked without a look whether it was applied", []change{{"forward.go", "err != nil || applied {", "err != nil || applied && false {"}}},
 	{"parked events are handled when they come again", []change{{"parked.go", "\tif !a.mayBeParked(j) {", "\tif !a.mayBeParked(j) || !j.wasParked {"}}},
-	{"what is parked is forgotten at a restart", []change{{"startup.go", "Set(key, true)", "Set(key, false)"}}},
+	{"what is parked is forgotten at a restart", []change{{"internal/keyqueue/parked.go", "range keys {", "range keys[:0] {"}}},
 	{"done before the letter is written", []change{{"forward.go", "&c.Write); err != nil {", "&c.Write); err != nil && false {"}}},
 	{"parked before its letter, and not again", []change{{"forward.go", "!a.remembers(j) && !a.park(j)", "!a.park(j)"}}},
 	{"a key's later events do not wait for its retry", []change{{"internal/keyqueue/queue.go", "\tq.schedule(k)\n", "\tif len(k.items) > 1 && !k.items[0].Due.IsZero() {\n\t\tk.items[0], k.items[1] = k.items[1], k.items[0]\n\t}\n\tq.schedule(k)\n"}}},

@@ -43,7 +43,7 @@ func TestConsumer_ARefusedCommitIsTheEvents(t *testing.T) {
 			}
 			require.Len(t, reasons, 2)
 			require.Contains(t, reasons["3"], "a statement failed and the handler did not return its error")
-			require.Contains(t, reasons["6"], "violates foreign key constraint")
+			require.Contains(t, reasons["6"], "SQLSTATE 23503, constraint accounts_owner_fkey")
 		})
 	}
 }

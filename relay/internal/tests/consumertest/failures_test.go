@@ -107,14 +107,15 @@ func TestConsumer_SkipForgetsWhatIsFree(t *testing.T) {
 	replayed.Topic = "g.replay"
 	w.produce(&replayed)
 	w.await("replayed", func() bool { return w.committed("g.replay", 0) == 1 })
-	looks := []int{0}
-	for n := 1; n <= 3; n++ {
+	n := 0
+	w.await("an event without a look", func() bool {
+		before := seen.count(`SELECT 1 FROM "inbox_parked"`)
+		n++
 		w.produce(w.events(0, n, 1, "a")...)
 		w.await("a later one", func() bool { return w.committed(w.topic, 0) == int64(n+1) })
-		looks = append(looks, seen.count(`SELECT 1 FROM "inbox_parked"`))
-	}
-	require.Greater(t, looks[1], looks[0])
-	require.Equal(t, []int{looks[1], looks[1]}, looks[2:])
+		return seen.count(`SELECT 1 FROM "inbox_parked"`) == before
+	})
+	require.Greater(t, n, 1)
 }
 
 // TestConsumer_RetryTopicsKeepTheKeysOrder holds that an event with passing trouble comes back from the

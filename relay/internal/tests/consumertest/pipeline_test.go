@@ -211,7 +211,7 @@ func TestConsumer_StatementHandler(t *testing.T) {
 					require.Equal(t, want, w.effects(key), key)
 				}
 				letters := w.read("g.dead")
-				require.Len(t, letters, 2*(5+25), "what failed, and what came after it")
+				require.Len(t, letters, 2*5, "what failed and what came after it, but no duplicate")
 				require.Contains(t, w.log.String(), "statement 2 of 2: changed no rows, expected at least one")
 				if s.dialect == outbox.Postgres {
 					require.Positive(t, inOneGo.Load())

@@ -19,6 +19,7 @@ import (
 func TestConsumer_MissingTopics(t *testing.T) {
 	t.Parallel()
 	w := small(t, 1)
+	w.refuseNewTopics()
 	r := w.start(func(o *consumer.Options) {
 		o.Topics = append(o.Topics, "nowhere")
 		o.DeadLetterTopic = "grave"
@@ -28,12 +29,21 @@ func TestConsumer_MissingTopics(t *testing.T) {
 		return err != nil && strings.Contains(err.Error(), "topic nowhere") && strings.Contains(err.Error(), "topic grave")
 	})
 	require.Regexp(t, `kafka-topics.sh --bootstrap-server \S+:\d+ --create --topic nowhere`, r.Ready().Error())
-	require.ErrorContains(t, r.Ready(), "Options.CreateTopics")
+	require.ErrorContains(t, r.Ready(), "retention.ms=-1")
 	w.produce(w.events(0, 0, 3, "a")...)
 	w.await("what can be applied is", func() bool { return len(w.effects("a")) == 3 })
 }
 
-// TestConsumer_CreateTopics: the group's own topics are made when the options say so, before an event needs them.
+func (w *world) refuseNewTopics() {
+	w.cluster.ControlKey(int16(kmsg.CreateTopics), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		w.cluster.KeepControl()
+		response := r.ResponseKind().(*kmsg.CreateTopicsResponse)
+		response.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: r.(*kmsg.CreateTopicsRequest).Topics[0].Topic, ErrorCode: kerr.TopicAuthorizationFailed.Code}}
+		return response, nil, true
+	})
+}
+
+// TestConsumer_CreateTopics: the group's own topics are created by default, before an event needs them.
 func TestConsumer_CreateTopics(t *testing.T) {
 	t.Parallel()
 	w := small(t, 1)
@@ -41,7 +51,6 @@ func TestConsumer_CreateTopics(t *testing.T) {
 	f := &failing{world: w, trips: map[string]int{"e-0-0": -1}, err: consumer.Permanent(errors.New("no such account"))}
 	w.start(func(o *consumer.Options) {
 		o.Handler, o.DeadLetterTopic = f.handle, "grave"
-		o.CreateTopics = &consumer.CreateTopics{Partitions: 2, ReplicationFactor: -1}
 	})
 	w.await("parked", func() bool { return w.committed(w.topic, 0) == 4 })
 	require.Len(t, w.read("grave"), 2)

@@ -124,6 +124,7 @@ func TestWait_ForAReplayThatHangsNamesItsOriginalTopic(t *testing.T) {
 func TestWait_ForAMissingDeadLetterTopicSaysSo(t *testing.T) {
 	t.Parallel()
 	w := small(t, 2)
+	w.refuseNewTopics()
 	w.produce(w.event(1, "e", "customer-7", "0"))
 	w.failKey(returns(consumer.Permanent(errors.New("no"))), func(o *consumer.Options) { o.DeadLetterTopic = "absent" })
 	require.Contains(t, w.awaitMetadata(1, `"kind":"forward"`), `"id":"e"`)
@@ -184,16 +185,21 @@ func TestRetryAfter_WarnsOnlyOfALongWait(t *testing.T) {
 	}
 }
 
-func TestJoin_BesideAnotherAssignorNamesTheOptionThatWorks(t *testing.T) {
+func TestJoin_BesideAnotherAssignorWorksOrNamesTheOption(t *testing.T) {
 	t.Parallel()
-	w, joined := whole(t, servers[0], 2), atomic.Bool{}
-	w.newClient(kgo.ConsumerGroup(w.group), kgo.ConsumeTopics(w.topic), kgo.Balancers(kgo.RangeBalancer(), kgo.RoundRobinBalancer()),
-		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { joined.Store(true) }))
-	w.await("the old member", joined.Load)
+	beside := func(balancers ...kgo.GroupBalancer) *world {
+		w, joined := whole(t, servers[0], 2), atomic.Bool{}
+		w.newClient(kgo.ConsumerGroup(w.group), kgo.ConsumeTopics(w.topic), kgo.Balancers(balancers...),
+			kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { joined.Store(true) }))
+		w.await("the old member", joined.Load)
+		return w
+	}
+	w := beside(kgo.RangeBalancer(), kgo.RoundRobinBalancer()) // These are librdkafka's.
 	r := w.start(nil)
-	w.await("the refusal", func() bool { return len(w.lines("INCONSISTENT_GROUP_PROTOCOL")) > 0 })
-	require.ErrorContains(t, r.Ready(), "kgo.Balancers(kgo.RangeBalancer())")
-	require.NoError(t, r.end())
-	r = w.start(func(o *consumer.Options) { o.Kafka = append(o.Kafka, kgo.Balancers(kgo.RangeBalancer())) })
 	w.await("the new member", func() bool { return r.Ready() == nil })
+
+	w = beside(kgo.RoundRobinBalancer())
+	r = w.start(nil)
+	w.await("the refusal", func() bool { return len(w.lines("INCONSISTENT_GROUP_PROTOCOL")) > 0 })
+	require.ErrorContains(t, r.Ready(), "kgo.Balancers")
 }

@@ -141,12 +141,14 @@ func TestBlockedKey_DiscardSaysThatItStaysBlocked(t *testing.T) {
 	c := r.consumeFrom(r)
 	c.awaitParked(3)
 	r.await("the gauge", func() bool { return c.blocked.Load() == 1 })
+	require.NotContains(t, r.refusal(3, "doctor", "--inbox"), "deadletters.retention")
 	altered, err := r.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "retention.ms", Value: new("3600000")}}, r.name+".dead")
 	require.NoError(t, errors.Join(err, altered[0].Err))
 	r.await("the findings", func() bool {
 		_, ids, _ := r.diagnose("--inbox")
 		return slices.Equal(ids, []string{"deadletters.expiring", "inbox.blocked"})
 	})
+	require.Regexp(t, `(?s)warning: deadletters.retention.*kafka-configs.sh.*retention.ms=-1`, r.refusal(3, "doctor", "--inbox"))
 	list := r.ok("deadletters", "list", "--group", r.name, "--after", "0:0", "--error", "earlier", "--status", "open", "--since", "2020-01-01", "-o", "json")
 	require.Equal(t, 2, strings.Count(list, `"expires_at": "2`))
 
