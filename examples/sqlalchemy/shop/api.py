@@ -2,7 +2,8 @@
 
 from fastapi import FastAPI, HTTPException, Request
 from fastapi.exceptions import RequestValidationError
-from fastapi.responses import JSONResponse
+from fastapi.responses import JSONResponse, Response
+from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
 from sqlalchemy.exc import IntegrityError
 from sqlalchemy.orm import Session, sessionmaker
 from starlette.types import Lifespan
@@ -32,6 +33,10 @@ def create_app(sessions: sessionmaker[Session], lifespan: Lifespan[FastAPI]) -> 
         with sessions() as session:
             row = session.get(CustomerTotal, customer)
             return Total.model_validate(row, from_attributes=True) if row else Total(customer=customer)
+
+    @app.get("/metrics")
+    def get_metrics() -> Response:
+        return Response(generate_latest(), media_type=CONTENT_TYPE_LATEST)
 
     @app.exception_handler(RequestValidationError)
     def invalid(_: Request, error: RequestValidationError) -> JSONResponse:

@@ -1,6 +1,7 @@
 """The models and events of a small service."""
 
 import json
+from pathlib import Path
 
 from pydantic import BaseModel
 from sqlalchemy import String
@@ -10,6 +11,8 @@ from postrider import add_tables
 from postrider._record import Record
 
 KEY = {"aggregate_type": "Order", "aggregate_id": 1}
+
+CASES = json.loads((Path(__file__).parents[2] / "failure-cases.json").read_text())
 
 
 class Base(DeclarativeBase):
@@ -30,9 +33,9 @@ class Note(BaseModel):
     name: str = "a"
 
 
-def record(event_id="e1", kind="Noted", partition=0, offset=0, headers=()):
+def record(event_id="e1", kind="Noted", partition=0, offset=0, headers=(), key=b"k", topic="notes"):
     named = [("event_id", event_id.encode()), ("event_type", kind.encode()), *headers]
-    return Record("g", "notes", partition, offset, b"k", json.dumps({"name": event_id}).encode(), named)
+    return Record("g", topic, partition, offset, key, json.dumps({"name": event_id}).encode(), named)
 
 
 def effects(db):

@@ -14,7 +14,8 @@ import pytest
 from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from conftest import ASYNC, needed, on, once_on, until, wide
-from shop import Base, Effect, Note, effects
+from prometheus_client import REGISTRY
+from shop import CASES, Base, Effect, Note, effects
 from sqlalchemy import create_engine
 from sqlalchemy.ext.asyncio import create_async_engine
 
@@ -52,11 +53,11 @@ class Shop:
             while given.id.startswith("hang") and not self.release.is_set():
                 await asyncio.sleep(0.01)
 
-    def send(self, partition, *ids, size=0):
+    def send(self, partition, *ids, size=0, key=None):
         for event_id in ids:
             value = json.dumps({"name": "x" * size})
             headers = {"event_id": event_id, "event_type": "Noted"}
-            self.producer.produce(self.name, value, f"k{partition}", partition=partition, headers=headers)
+            self.producer.produce(self.name, value, key or f"k{partition}", partition=partition, headers=headers)
         assert self.producer.flush(60) == 0
 
     @contextmanager
@@ -119,16 +120,46 @@ def shop(db, caplog):
 @on(every=False)
 def test_events_are_applied_in_order_past_a_dead_letter_and_a_duplicate(shop):
     ids = [f"a{n}" for n in range(30)]
-    shop.send(0, *ids[:15], "bad", ids[0], *ids[15:])
+    shop.send(0, *ids[:15])
+    shop.send(0, "bad", key="other")
+    shop.send(0, ids[0], *ids[15:])
     shop.send(1, "b")
     with shop.consuming() as consumer:
         shop.await_effects(*ids, "b")
+        until(lambda: not consumer.status().waiting, "the dead letter")
         status = consumer.status()
-    assert (status.running, status.error, status.waiting) == (True, None, ())
+    assert (status.running, status.error) == (True, None)
     assert [name for name in effects(shop.db) if name != "b"] == ids
     assert (shop.offsets(), shop.members()) == ({0: 32, 1: 1}, 0)
     _, headers = shop.dead_letter()
     assert (headers["event_id"], headers["postrider_dead_reason"]) == ("bad", "PermanentError: hush")
+
+
+@both
+def test_the_service_is_told_of_each_dead_letter_and_can_count_them(shop, caplog):
+    told = []
+
+    def tell(event, error):
+        told.append((event.id, type(event.payload), type(error).__name__))
+        raise ValueError("hush")
+
+    async def tell_async(event, error):
+        tell(event, error)
+
+    def sample(name, **labels):
+        return REGISTRY.get_sample_value(name, {"group": shop.name, **labels})
+
+    shop.send(0, "bad", "behind")
+    shop.send(0, "a", key="other")
+    with shop.consuming(on_dead_letter=tell_async if shop.db.is_async else tell):
+        until(lambda: len(told) == 2)
+        until(lambda: sample("inbox_blocked_keys", topic=shop.name) == 1 and sample("inbox_up") == 1, "the gauges")
+        samples = [s for family in REGISTRY.collect() for s in family.samples if s.labels.get("group") == shop.name]
+    assert (told, effects(shop.db)) == ([("bad", Note, "PermanentError"), ("behind", Note, "RejectedError")], ["a"])
+    assert {s.name.removesuffix("_count"): sorted(s.labels) for s in samples}.items() >= CASES["metrics"].items()
+    assert (sample("inbox_processed_total", topic=shop.name, result="dead"), sample("inbox_up")) == (2, 0)
+    logged = next(vars(line) for line in caplog.records if "is a dead letter" in line.getMessage())
+    assert set(CASES["log_fields"]) - logged.keys() == {"aggregate_id", "trace_id"}  # The record has neither.
 
 
 @both
@@ -177,7 +208,7 @@ def test_prefetching_is_bounded_and_pausing_loses_and_repeats_nothing(shop, monk
         until(lambda: shop.entered)
         shop.send(1, "b")
         shop.await_effects("b")
-        assert 0 < consumer._workers.backlog.size((shop.name, 0)) < 120_000
+        assert 0 < consumer._workers.backlog.sizes((shop.name, 0))[1] < 120_000
         shop.release.set()
         shop.await_effects(*ids)
     assert effects(shop.db) == ["b", *ids]

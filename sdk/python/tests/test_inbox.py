@@ -140,24 +140,29 @@ def test_an_event_that_another_member_applies_between_two_attempts_is_a_duplicat
 
 
 @on()
-def test_a_key_that_depends_on_other_rows_is_retried_and_a_bad_value_is_not(db):
+def test_a_violated_constraint_is_retried_and_described_without_its_values(db):
     db.execute(
         "CREATE TABLE parents (id int PRIMARY KEY, name varchar(9) NOT NULL UNIQUE, CHECK (id > 0))",
         "CREATE TABLE children (parent int, FOREIGN KEY (parent) REFERENCES parents (id))",
-        "INSERT INTO parents VALUES (1, 'a')",
+        "INSERT INTO parents VALUES (1, 'hush')",
     )
 
     def classes(engine):
         if db.server == "sqlite":
             event.listen(engine, "connect", lambda driver, _: driver.cursor().execute("PRAGMA foreign_keys = ON"))
-        for values in ("parents VALUES (1, 'b')", "parents VALUES (2, 'a')", "children VALUES (7)", *bad):
+        for values in ("parents VALUES (1, 'b')", "parents VALUES (2, 'hush')", "children VALUES (7)", *bad):
             with pytest.raises(exc.DBAPIError) as failure:
                 inbox_of(engine, lambda session, _: session.execute(text(f"INSERT INTO {values}"))).apply(record())  # noqa: B023
-            yield error_class(failure.value)
+            wrapped = ValueError(f"cannot add: {failure.value} ({failure.value.orig!r})")
+            wrapped.__context__ = failure.value
+            assert "hush" not in reason(failure.value) + reason(wrapped) + reason(ExceptionGroup("", [wrapped]))
+            assert reason(wrapped).startswith("ValueError: cannot add: ")
+            yield error_class(failure.value), "constraint" in reason(failure.value)
 
-    bad = ["parents VALUES (2, NULL)", "parents VALUES (-1, 'c')"]
+    bad = ["parents VALUES (2, NULL)", "parents VALUES (-1, 'hushed')"]
     bad += [] if db.server == "sqlite" else ["parents VALUES (2, 'far too long')"]
-    assert db.run(lambda engine: list(classes(engine))) == ["retriable"] * 3 + ["permanent"] * len(bad)
+    found = db.run(lambda engine: list(classes(engine)))
+    assert ({kind for kind, _ in found}, found[1][1]) == ({"retriable"}, True)
 
 
 @on()

@@ -68,6 +68,7 @@ def test_an_old_event_needs_only_the_documented_grants(db):
             HORIZON,
             f"GRANT SELECT, INSERT ON inbox_events TO {account}",
             f"GRANT SELECT ON inbox_horizon TO {account}",
+            f"GRANT SELECT, INSERT, UPDATE, DELETE ON inbox_parked TO {account}",
         )
         assert inbox_of(engine, lambda *_: None).apply(aged("old", timedelta(hours=1))) == "applied"
     finally:

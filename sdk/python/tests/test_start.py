@@ -37,7 +37,7 @@ def closed_port():
 
 @pytest.mark.parametrize(
     ("name", "value"),
-    [("group", "my group"), ("topics", "a"), ("topics", ["^a"]), ("on_failure", "skip"), ("concurrency", 0)],
+    [("group", "my group"), ("topics", "a"), ("topics", ["^a"]), ("on_failure", "drop"), ("concurrency", 0)],
 )
 def test_a_mistyped_argument_is_named(name, value):
     with pytest.raises(ValueError, match=name):

@@ -24,7 +24,7 @@ write_event and Consumer are the synchronous forms, and postrider.testing delive
 """
 
 from ._consumer import AsyncConsumer, Consumer
-from ._errors import PermanentError
+from ._errors import PermanentError, RetryAfter
 from ._handlers import Event, Handlers
 from ._policy import OnFailure
 from ._tables import add_tables
@@ -37,6 +37,7 @@ __all__ = [
     "Handlers",
     "OnFailure",
     "PermanentError",
+    "RetryAfter",
     "add_tables",
     "write_event",
     "write_event_async",

@@ -4,44 +4,18 @@ Each partition has at most one record at work. Workers call begin and end, and t
 Nothing here waits or does I/O, so a wait for a retry holds no worker.
 """
 
+import math
 import threading
 import time
-from collections import deque
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
-from enum import Enum, auto
 
-from ._policy import Policy
-from ._record import Record
-from ._status import Wait
+from ._errors import UnreachableError, error_class
+from ._partition import Partition, Place, Snapshot
+from ._policy import Policy, outage_pause
+from ._record import Record, Step
 
-Place = tuple[str, int]
-
-_SLOW_HANDLER = 10
+REPLAY_CHECK = 0.25
 _LONGEST_REST = 30
-
-
-class State(Enum):
-    IDLE = auto()
-    QUEUED = auto()  # A worker will take it.
-    RUNNING = auto()
-    RETRYING = auto()
-    GIVEN_UP = auto()  # The polling thread will copy its first record to the dead-letter topic.
-    COPYING = auto()
-
-
-AT_WORK = frozenset({State.RUNNING, State.GIVEN_UP, State.COPYING})
-
-
-@dataclass(eq=False)
-class Partition:
-    place: Place
-    records: deque[Record] = field(default_factory=deque)
-    size: int = 0
-    state: State = State.IDLE
-    began: float = 0
-    error: BaseException | None = None
-    unstored: tuple[int, int] | None = None  # This is the offset to commit and its leader epoch, if they have changed.
 
 
 class Backlog:
@@ -60,92 +34,84 @@ class Backlog:
         self._retries_resume = 0.0
         self._stopped = False
 
-    def add(self, record: Record) -> int:
-        """Returns the bytes that its partition now holds."""
+    def add(self, record: Record) -> None:
         place = record.topic, record.partition
         with self._lock:
             if not (partition := self._assigned.get(place)):
-                partition = self._assigned[place] = Partition(place)
-                # The console finds a waiting event by the group's offset, and this partition may have none yet.
-                partition.unstored = record.offset, record.leader_epoch
-            partition.records.append(record)
-            partition.size += record.size
+                partition = self._assigned[place] = Partition(place, as_one_key=self._policy.on_failure == "hold")
+            partition.add(record, self._now())
             self._advance(partition)
-            return partition.size
 
-    def size(self, place: Place) -> int:
-        return partition.size if (partition := self._assigned.get(place)) else 0
+    def sizes(self, place: Place) -> tuple[int, int]:
+        """Returns the bytes of the records that nothing has looked at yet, and of all that are unfinished."""
+        return (p.fresh_size, p.size) if (p := self._assigned.get(place)) else (0, 0)
 
     def begin(self, partition: Partition) -> Record | None:
-        """Returns the record to attempt, after which the worker must call end."""
+        """Returns the record for whose step the worker must then call end."""
         with self._lock:
-            if self._stopped or not self._is_current(partition):
+            partition.queued = False
+            if self._assigned.get(partition.place) is not partition or not (record := self._next(partition)):
                 return None
-            record = partition.records[0]
-            if record.attempts and self._now() < self._retries_resume:
-                partition.state = State.RETRYING
-                return None
-            record.attempts += 1
-            partition.state, partition.began = State.RUNNING, self._now()
+            record.attempts += record.step is Step.ATTEMPT
+            partition.begin(record, self._now())
             self._running[partition.place] = partition
             return record
 
-    def end(self, partition: Partition, error: BaseException | None) -> None:
+    def end(self, partition: Partition, record: Record, error: BaseException | None) -> None:
         with self._lock:
             del self._running[partition.place]
-            record, now = partition.records[0], self._now()
-            if record.attempts > 1:  # Slow retries get at most half of the time, so that they cannot starve the rest.
-                self._retries_resume = now + min((now - partition.began) / self._workers, _LONGEST_REST)
-            if not self._is_current(partition):
-                if successor := self._assigned.get(partition.place):
-                    self._advance(successor)
-            elif error is None:
-                self._finish(partition)
-            elif self._policy.gives_up(record, error, now):
-                partition.state, partition.error = State.GIVEN_UP, error
+            partition.running, now = None, self._now()
+            took = now - partition.began
+            if record.is_retried:  # Slow retries get at most half of the time, so that they cannot starve the rest.
+                self._retries_resume = now + min(took / self._workers, _LONGEST_REST)
+            partition.outage = record if isinstance(error, UnreachableError) else None
+            if error is None:
+                partition.finish(record, now)
             else:
-                self._retry(partition, error)
+                partition.wait(record)
+                self._fail(record, error, took, now)
+            if current := self._assigned.get(partition.place):
+                self._advance(current)
 
-    def tick(self) -> list[tuple[Partition, BaseException]]:
-        """Submits the retries that are due, and returns the records to copy, for which to call copied."""
-        given_up = []
+    def tick(self) -> tuple[list[Record], float]:
+        """Submits the retries that are due. Returns the records to copy, and the seconds until the next tick."""
+        to_copy, soonest = [], math.inf
         with self._lock:
             now = self._now()
             for partition in self._assigned.values():
-                if partition.state is State.GIVEN_UP and partition.error is not None:
-                    partition.state = State.COPYING
-                    given_up.append((partition, partition.error))
-                elif partition.state is State.RETRYING and now >= max(
-                    partition.records[0].retry_at, self._retries_resume
-                ):
-                    partition.state = State.IDLE
-                    self._advance(partition)
-        return given_up
+                self._advance(partition)
+                for record in partition.heads():
+                    if record.step is Step.COPY and record.retry_at <= now:
+                        record.step = Step.COPYING
+                        to_copy.append(record)
+                    elif not partition.running and partition.outage in (None, record):
+                        soonest = min(soonest, self._due(record) - now)
+        return to_copy, soonest
 
-    def copied(self, partition: Partition, failure: BaseException | None) -> None:
-        """failure is that of the attempt if Kafka did not take the copy."""
-        with self._lock:
-            if failure is not None:
-                self._retry(partition, failure)
-            else:
-                self._finish(partition)
+    def copied(self, record: Record) -> None:
+        self.resume(record, Step.PARK, 0)
 
-    def take_offsets(self) -> dict[Place, tuple[int, int]]:
+    def not_copied(self, record: Record, *, maybe_written: bool) -> None:
+        """Only the copy is repeated, unless the record merely followed its key, which may be free by then."""
+        record.kind = "forward"
+        self.resume(record, Step.ATTEMPT if record.is_behind and not maybe_written else Step.COPY, outage_pause(record))
+
+    def resume(self, record: Record, step: Step, pause: float) -> None:
         with self._lock:
-            offsets = {place: p.unstored for place, p in self._assigned.items() if p.unstored}
-            for place in offsets:
-                self._assigned[place].unstored = None
-            return offsets
+            record.step, record.retry_at = step, self._now() + pause
+            if partition := self._assigned.get((record.topic, record.partition)):
+                self._advance(partition)
+
+    def snapshots(self) -> list[Snapshot]:
+        with self._lock:
+            return [partition.snapshot(self._now()) for _, partition in sorted(self._assigned.items())]
 
     def hold(self, places: Iterable[Place]) -> None:
-        """Begins no further record of partitions that are about to be revoked."""
+        """Begins no further attempt in partitions that are about to be revoked."""
         with self._lock:
             for place in places:
                 if partition := self._assigned.get(place):
-                    while len(partition.records) > (partition.state in AT_WORK):
-                        partition.records.pop()
-                    if not partition.records:
-                        partition.state = State.IDLE
+                    partition.closing = True
 
     def revoke(self, places: Iterable[Place] | None = None) -> None:
         """Drops the records of these partitions or of all. Their next owner reads them again."""
@@ -157,10 +123,13 @@ class Backlog:
         with self._lock:
             self._stopped = True
 
-    def states(self, places: Iterable[Place] | None = None) -> set[State]:
+    def is_busy(self, places: Iterable[Place] | None = None) -> bool:
+        """Reports whether a handler runs, or a dead letter is being written."""
         with self._lock:
-            chosen = self._assigned if places is None else places
-            return {self._assigned[place].state for place in chosen if place in self._assigned}
+            chosen = [p for place in (self._assigned if places is None else places) if (p := self._assigned.get(place))]
+            return any(
+                p.running or any(r.step is not Step.ATTEMPT and not r.outages for r in p.heads()) for p in chosen
+            )
 
     def stuck_for(self) -> float:
         """Returns how long no worker has been free."""
@@ -169,39 +138,32 @@ class Backlog:
                 return 0
             return self._now() - max(partition.began for partition in self._running.values())
 
-    def waits(self) -> tuple[Wait, ...]:
-        found = []
-        with self._lock:
-            for place, partition in sorted((self._assigned | self._running).items()):
-                if not partition.records:
-                    continue
-                record, took = partition.records[0], self._now() - partition.began
-                slow = partition.state is State.RUNNING and took > _SLOW_HANDLER
-                if cause := f"its handler has run for {took:.0f} s" if slow else record.last_failure:
-                    found.append(Wait(*place, record.offset, record.id, record.attempts, cause))
-        return tuple(found)
+    def _fail(self, record: Record, error: BaseException, took: float, now: float) -> None:
+        if record.step is Step.PARK:
+            record.kind, record.retry_at = "database", now + outage_pause(record)
+            return
+        record.error, record.is_behind = error, error_class(error) == "behind"
+        record.attempts -= record.is_behind
+        if (pause := self._policy.pause(record, error, took, now)) is None:
+            record.step, record.retry_at, record.outages = Step.COPY, now, 0
+        else:
+            record.retry_at = now + pause
 
-    def _is_current(self, partition: Partition) -> bool:
-        return self._assigned.get(partition.place) is partition and bool(partition.records)
+    def _due(self, record: Record) -> float:
+        return (
+            max(record.retry_at, self._retries_resume)
+            if record.attempts and record.step is Step.ATTEMPT
+            else record.retry_at
+        )
+
+    def _next(self, partition: Partition) -> Record | None:
+        now = self._now()
+        # A dead letter is finished even at the end, or the next owner would write another.
+        steps = (Step.PARK,) if self._stopped or partition.closing else (Step.PARK, Step.ATTEMPT)
+        return partition.next(lambda record: record.step in steps and self._due(record) <= now)
 
     def _advance(self, partition: Partition) -> None:
-        if self._stopped:
-            return
         # After a rebalance, an attempt from the partition's previous assignment may still be running.
-        if partition.state is State.IDLE and partition.records and partition.place not in self._running:
-            partition.state = State.QUEUED
+        if not partition.queued and partition.place not in self._running and self._next(partition):
+            partition.queued = True
             self._submit(partition)
-
-    def _finish(self, partition: Partition) -> None:
-        record = partition.records.popleft()
-        partition.size -= record.size
-        partition.state, partition.error, partition.unstored = (
-            State.IDLE,
-            None,
-            (record.offset + 1, record.leader_epoch),
-        )
-        self._advance(partition)
-
-    def _retry(self, partition: Partition, error: BaseException) -> None:
-        self._policy.schedule_retry(partition.records[0], error, partition.began, self._now())
-        partition.state, partition.error = State.RETRYING, None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import logging
 import re
 from collections.abc import Mapping, Sequence
@@ -13,14 +14,14 @@ from typing import TYPE_CHECKING, Any, Self
 from sqlalchemy import Engine, QueuePool, SingletonThreadPool, StaticPool
 from sqlalchemy.orm import sessionmaker
 
-from ._backlog import Backlog
 from ._database import database_of
 from ._handlers import Handlers
 from ._inbox import Inbox
 from ._policy import OnFailure, Policy
 from ._sessions import Sessions
 from ._status import Status
-from ._workers import Tasks, Threads
+from ._steps import OnDeadLetter, Steps
+from ._workers import Tasks, Threads, Workers
 
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncEngine, async_sessionmaker
@@ -43,6 +44,7 @@ class _Base:
         unknown_type_for: timedelta,
         create_topics: bool,
         concurrency: int,
+        on_dead_letter: OnDeadLetter | None,
     ) -> None:
         if not find_spec("confluent_kafka"):
             raise ImportError("a consumer needs confluent-kafka; install it, or this package with its extra [kafka]")
@@ -50,22 +52,25 @@ class _Base:
             raise ValueError(f"the group {group!r} cannot be part of a topic's name; use letters, digits and . _ -")
         if isinstance(topics, str) or not topics or any(topic.startswith("^") for topic in topics):
             raise ValueError('topics must be a list of names, such as ["Order-events"]')
-        if on_failure not in ("dead-letter", "hold"):
-            raise ValueError(f'on_failure is {on_failure!r}; use "dead-letter" or "hold"')
+        if on_failure not in ("dead-letter", "skip", "hold"):
+            raise ValueError(f'on_failure is {on_failure!r}; use "dead-letter", "skip" or "hold"')
         if not isinstance(concurrency, int) or concurrency < 1:
             raise ValueError(f"concurrency is {concurrency!r}; use a whole number of at least 1")
         _check_engine(sessions.engine)
         self._is_async, self._handlers = sessions.async_class is not None, handlers
         handlers._require_kind(is_async=self._is_async)
-        self._inbox = Inbox(sessions, handlers, group)
-        self._policy = Policy(on_failure == "hold", retry_for.total_seconds(), unknown_type_for.total_seconds())
+        if not self._is_async and inspect.iscoroutinefunction(on_dead_letter):
+            raise TypeError("on_dead_letter is async; use AsyncConsumer, or a plain def")
+        inbox = Inbox(sessions, handlers, group, list(topics), on_failure)
+        self._steps = Steps(inbox, handlers, on_failure, on_dead_letter, group)
+        self._policy = Policy(on_failure, retry_for.total_seconds(), unknown_type_for.total_seconds())
         self._concurrency = _fit_concurrency(sessions.engine, concurrency)
         self._kafka, self._group, self._topics, self._create_topics = dict(kafka), group, list(topics), create_topics
         self._poller: Poller | None = None
         self._entered = False
 
     def status(self) -> Status:
-        """Says whether the consumer runs, and which partitions wait for what. It asks no server."""
+        """Says whether the consumer runs, and which events wait for what. It asks no server."""
         return self._poller.status() if self._poller else Status(False, "it has not been started", (), ())
 
     def _check_start(self) -> None:
@@ -73,26 +78,27 @@ class _Base:
             raise RuntimeError("the consumer is already running; make another for a second member of the group")
         self._handlers._require_kind(is_async=self._is_async)
 
-    def _new_poller(self, backlog: Backlog) -> Poller:
+    def _new_poller(self, workers: Workers) -> Poller:
         from ._poller import Poller  # A service that only writes has no Kafka client.
 
-        return Poller(self._kafka, self._group, self._topics, self._create_topics, backlog)
+        return Poller(self._kafka, self._group, self._topics, self._create_topics, workers)
 
 
 class Consumer(_Base):
     """Applies the events of some topics in background threads, for the length of a `with` block.
 
-    A partition's records are applied one at a time. While one waits for a retry, the other partitions go on.
+    A partition's records are applied one at a time. While one waits for a retry, the other keys go on.
 
     Args:
         engine: An engine, or your sessionmaker if the handlers need its class and hooks.
         kafka: librdkafka's settings, such as bootstrap.servers and sasl.username.
         on_failure: With "dead-letter", a failed record goes to the topic `<group>.dead`, and its key's later events
-            go on. With "hold", its partition waits until the cause is fixed, which keeps the order.
+            follow it until you replay them. With "skip", they go on. With "hold", its whole partition waits.
         retry_for: How long a failing handler is retried. An unavailable database is retried without limit.
         unknown_type_for: How long a type without a handler is retried. This should outlast a deploy.
         create_topics: Whether to create missing `topics` too. The dead-letter and replay topics always are.
         concurrency: How many partitions are handled at once. It stays below the pool's limit, and is 1 on SQLite.
+        on_dead_letter: Is called with the event and the exception, once a dead letter is stored.
     """
 
     def __init__(
@@ -104,19 +110,20 @@ class Consumer(_Base):
         group: str,
         topics: Sequence[str],
         on_failure: OnFailure = "dead-letter",
-        retry_for: timedelta = timedelta(seconds=20),
+        retry_for: timedelta = timedelta(minutes=15),
         unknown_type_for: timedelta = timedelta(minutes=15),
         create_topics: bool = False,
         concurrency: int = 1,
+        on_dead_letter: OnDeadLetter | None = None,
     ) -> None:
         options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency
-        super().__init__(Sessions.of_sync(engine), handlers, *options)
+        super().__init__(Sessions.of_sync(engine), handlers, *options, on_dead_letter)
 
     def __enter__(self) -> Self:
         self._check_start()
-        self._workers = Threads(self._inbox, self._policy, self._concurrency, f"handler-{self._group}")
+        self._workers = Threads(self._steps, self._policy, self._concurrency, f"handler-{self._group}")
         try:
-            self._poller = self._new_poller(self._workers.backlog)
+            self._poller = self._new_poller(self._workers)
         except BaseException:
             self._workers.stop()
             raise
@@ -146,18 +153,19 @@ class AsyncConsumer(_Base):
         group: str,
         topics: Sequence[str],
         on_failure: OnFailure = "dead-letter",
-        retry_for: timedelta = timedelta(seconds=20),
+        retry_for: timedelta = timedelta(minutes=15),
         unknown_type_for: timedelta = timedelta(minutes=15),
         create_topics: bool = False,
         concurrency: int = 4,
+        on_dead_letter: OnDeadLetter | None = None,
     ) -> None:
         options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency
-        super().__init__(Sessions.of_async(engine), handlers, *options)
+        super().__init__(Sessions.of_async(engine), handlers, *options, on_dead_letter)
 
     async def __aenter__(self) -> Self:
         self._check_start()
-        self._workers = Tasks(self._inbox, self._policy, self._concurrency)
-        self._poller = await asyncio.to_thread(self._new_poller, self._workers.backlog)  # It can wait for a token.
+        self._workers = Tasks(self._steps, self._policy, self._concurrency)
+        self._poller = await asyncio.to_thread(self._new_poller, self._workers)  # It can wait for a token.
         self._poller.start()
         self._entered = True
         return self

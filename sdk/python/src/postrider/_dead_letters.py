@@ -1,4 +1,4 @@
-"""The headers of a dead letter, in the format of `postrider deadletters`."""
+"""The headers of a dead letter. The commands recognize a consumer that parks keys by their order."""
 
 from datetime import UTC, datetime
 
@@ -6,21 +6,26 @@ from ._database import rfc3339
 from ._errors import error_class, reason
 from ._record import Record
 
+REASON_BYTES = 1024
 
-def dead_letter_headers(record: Record, error: BaseException) -> list[tuple[str, str | bytes | None]]:
+
+def dead_letter_headers(record: Record, error: BaseException, *, skipped: bool) -> list[tuple[str, str | bytes | None]]:
+    now = datetime.now(UTC)
     about = {
         "postrider_dead_group": record.group,
-        "postrider_dead_topic": record.earlier("postrider_dead_topic") or record.topic,
-        "postrider_dead_partition": record.earlier("postrider_dead_partition") or str(record.partition),
-        "postrider_dead_offset": record.earlier("postrider_dead_offset") or str(record.offset),
+        "postrider_dead_topic": record.origin_topic,
+        "postrider_dead_partition": str(record.origin_partition),
+        "postrider_dead_offset": str(record.origin_offset),
+        "postrider_dead_event_id": record.parked_id,
         "postrider_dead_class": error_class(error),
-        "postrider_dead_reason": reason(error).encode(errors="replace")[:1024].decode(errors="ignore"),
-        "postrider_dead_event_id": record.id,
+        "postrider_dead_reason": reason(error).encode(errors="replace")[:REASON_BYTES].decode(errors="ignore"),
         "postrider_dead_attempts": str(record.attempts),
-        "postrider_dead_last": rfc3339(datetime.now(UTC)),
+        "postrider_dead_first": rfc3339(record.first_failure or now),
+        "postrider_dead_last": rfc3339(now),
         # Without this, a replay would look new and pass the inbox's horizon.
         "postrider_origin_time": rfc3339(record.origin_time()),
+        "postrider_origin_unapplied": "1" if record.unapplied else "",
+        "postrider_origin_skipped": "1" if skipped else "",
     }
-    # A replay has the headers of an earlier failure, some of which only the Go consumer may write.
     kept = (h for h in record.raw_headers or () if not h[0].startswith(("postrider_dead_", "postrider_origin_")))
     return [*kept, *((name, value) for name, value in about.items() if value)]

@@ -1,20 +1,46 @@
-"""Classifies the failures of an attempt, and describes them with and without what may quote the payload."""
+"""The failures of an attempt: what each means for its event, and how to describe it."""
 
-import re
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import TypeVar
 
 from sqlalchemy import exc
+
+from ._database_errors import DatabaseError, database_error
+
+_Error = TypeVar("_Error", bound=BaseException)
 
 
 class PermanentError(Exception):
     """A handler raises this if another attempt cannot help."""
 
 
+class RetryAfter(Exception):  # noqa: N818 - It is a request.
+    """A handler raises this to be called again after a delay. Only its key waits, and retry_for does not run."""
+
+    def __init__(self, delay: timedelta) -> None:
+        if not isinstance(delay, timedelta):
+            raise TypeError("RetryAfter takes a timedelta, such as timedelta(seconds=30)")
+        super().__init__(delay)
+        self.delay = delay
+
+
 class ConsumerError(Exception):
-    """An error whose message never quotes the payload, and so may be logged."""
+    """An error whose message never quotes the payload, and so may be logged. Only a dead letter has the detail."""
+
+    detail = ""
 
 
 class UnavailableError(ConsumerError):
-    """The database cannot take any event now."""
+    """The database is at fault, so the event is retried without limit."""
+
+
+class UnreachableError(UnavailableError):
+    """The database takes no connection, so other keys need not be tried."""
+
+
+class DisconnectedError(ConsumerError):
+    """The connection was lost in the handler. If the database is down, the next attempt shows that."""
 
 
 class UnknownTypeError(ConsumerError):
@@ -22,74 +48,68 @@ class UnknownTypeError(ConsumerError):
 
 
 class RejectedError(ConsumerError):
-    """The record fails at once. The detail may quote the payload, so only the dead letter has it."""
+    """The record fails at once."""
 
     def __init__(self, error_class: str, message: str, detail: str = "") -> None:
         super().__init__(message)
         self.error_class, self.detail = error_class, detail
 
 
-# These codes mean a lost connection, a deadlock, a lock timeout, or a database that is full, read-only or restarting.
-_UNAVAILABLE = re.compile(
-    r"SQLSTATE (08...|40...|57P..|25006|53100|53300|55P03)"
-    r"|MySQL (1020|1021|1040|1047|1053|1114|1205|1213|1290|1792|1836|1927|3101|4031)"
-    r"|SQLITE_(BUSY|LOCKED|READONLY|IOERR|FULL).*"
-)
-# A unique or foreign key depends on other rows, so a race or a late parent cures itself.
-_CONFLICT = re.compile(
-    r"SQLSTATE (23001|23503|23505|23P01)"
-    r"|MySQL (1022|1062|1216|1217|1451|1452|1586)"
-    r"|SQLITE_CONSTRAINT_(UNIQUE|PRIMARYKEY|FOREIGNKEY)"
-)
-# Not every driver reports these bad values and violated checks as a DataError or an IntegrityError.
-_BAD_VALUE = re.compile(r"SQLSTATE 2[23]...|MySQL (3819|4025)")
+def _tree(error: BaseException, *, contexts: bool = False) -> Iterator[BaseException]:
+    """Yields an error, its causes and the members of its groups, each once."""
+    todo, seen = [error], set()
+    while todo:
+        if id(current := todo.pop(0)) not in seen:
+            seen.add(id(current))
+            yield current
+            todo += current.exceptions if isinstance(current, BaseExceptionGroup) else ()
+            todo += filter(None, (current.__cause__, current.__context__ if contexts else None))
 
 
-def _database_error(error: BaseException | None) -> exc.DBAPIError | None:
-    """Also finds one that the handler has wrapped with "raise ... from"."""
-    while error is not None and not isinstance(error, exc.DBAPIError):
-        error = error.__cause__ if error.__cause__ is not error else None
-    return error
+def find(error: BaseException, kind: type[_Error]) -> _Error | None:
+    return next((inner for inner in _tree(error) if isinstance(inner, kind)), None)
+
+
+def stated(error: BaseException) -> DatabaseError | None:
+    """Returns the first error of a database, also one that the handler has wrapped with "raise ... from"."""
+    return next(filter(None, map(database_error, _tree(error))), None)
 
 
 def error_code(error: BaseException) -> str:
-    found = _database_error(error)
-    if found is None or found.orig is None:
-        return ""
-    # MariaDB's own driver has the number only in errno.
-    for number in (*found.orig.args[:1], getattr(found.orig, "errno", None)):
-        if isinstance(number, int):
-            return f"MySQL {number}"
-    if state := getattr(found.orig, "sqlstate", None) or getattr(found.orig, "pgcode", None):
-        return f"SQLSTATE {state}"
-    return getattr(found.orig, "sqlite_errorname", "")
-
-
-def is_unavailable(error: BaseException) -> bool:
-    return isinstance(error, UnavailableError) or bool(_UNAVAILABLE.fullmatch(error_code(error)))
+    return found.code if (found := stated(error)) else ""
 
 
 def error_class(error: BaseException) -> str:
     """Returns the class of a dead letter. Only a "retriable" failure gets another attempt."""
     if isinstance(error, RejectedError):
         return error.error_class
-    if isinstance(error, PermanentError):
-        return "permanent"
-    code = error_code(error)
-    violation = isinstance(_database_error(error), exc.IntegrityError | exc.DataError) or _BAD_VALUE.fullmatch(code)
-    return "permanent" if violation and not _CONFLICT.fullmatch(code) else "retriable"
+    return "permanent" if find(error, PermanentError) else "retriable"
 
 
 def summary(error: BaseException) -> str:
     """Describes an error for the log. Handlers and databases quote values, so their messages are left out."""
-    return str(error) if isinstance(error, ConsumerError) else f"{type(error).__name__} {error_code(error)}".strip()
+    if isinstance(error, ConsumerError):
+        return str(error)
+    if isinstance(error, BaseExceptionGroup):
+        return f"{type(error).__name__} of {', '.join(map(summary, error.exceptions[:10]))}"
+    return f"{type(error).__name__} {stated(error) or ''}".strip()
 
 
 def reason(error: BaseException) -> str:
-    """Describes an error in full, but without the statement and parameters that SQLAlchemy appends."""
+    """Describes an error in full, except that a database's text is reduced to its code, wherever it was copied."""
     if isinstance(error, ConsumerError):
-        return f"{error}: {error.detail}" if isinstance(error, RejectedError) and error.detail else str(error)
+        return f"{error}: {error.detail}" if error.detail else str(error)
+    if isinstance(error, BaseExceptionGroup):
+        return "; ".join(map(reason, error.exceptions))
+    if database_error(error) or isinstance(error, exc.PendingRollbackError):  # The latter repeats an earlier error.
+        return summary(error)
     try:
-        return f"{type(error).__name__}: {error.orig if isinstance(error, exc.StatementError) else error}"
+        text = str(error.orig if isinstance(error, exc.StatementError) else error)
+        for inner in _tree(error, contexts=True):
+            if found := database_error(inner):
+                text = found.hide_in(text)
+            elif isinstance(inner, exc.PendingRollbackError):
+                text = text.replace(str(inner), type(inner).__name__)
     except Exception:  # The handler's own __str__ has failed.
         return type(error).__name__
+    return f"{type(error).__name__}: {text}"

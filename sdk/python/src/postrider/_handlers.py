@@ -98,6 +98,13 @@ class Handlers:
         decode, handler = entry
         return handler, Event(record.id, record.key, record.headers, decode(record.value or b""))
 
+    def _event_of(self, record: Record) -> Event[Any]:
+        """The payload is the record's bytes if no handler's model fits them."""
+        try:
+            return self._decode(record)[1]
+        except Exception:
+            return Event(record.id, record.key, record.headers, record.value)
+
 
 def _layers(handler: Handler) -> Iterator[object]:
     yield handler

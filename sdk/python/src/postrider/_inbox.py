@@ -1,16 +1,29 @@
 """Commits an event's inbox row and its handler's changes together, or neither."""
 
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 
 from sqlalchemy import Connection, Transaction, exc, text
 
 from ._database import database_of, require_transaction, stored_time
-from ._errors import ConsumerError, RejectedError, UnavailableError, error_code, is_unavailable, reason, summary
+from ._errors import (
+    ConsumerError,
+    DisconnectedError,
+    RejectedError,
+    UnavailableError,
+    UnreachableError,
+    error_code,
+    reason,
+    stated,
+    summary,
+)
+from ._grants import check_tables
 from ._handlers import Handlers
 from ._outbox_table import describe_ahead
+from ._parked import Parked
+from ._policy import OnFailure, wait_kind
 from ._record import Record
 from ._sessions import Sessions
 from ._tracing import continued_trace
@@ -20,76 +33,123 @@ log = logging.getLogger("postrider")
 APPLIED = "applied"
 
 _INSERT = "INSERT INTO inbox_events (consumer_group, event_id) VALUES (:group, :id)"
-_FIND = "SELECT processed_at FROM inbox_events WHERE consumer_group = :group AND event_id = :id"
+_FIND = text("SELECT processed_at FROM inbox_events WHERE consumer_group = :group AND event_id = :id")
 _PRUNED = "SELECT 1 FROM inbox_horizon WHERE consumer_group = :group AND horizon > :time"
 
 
 class Inbox:
-    """An attempt knows its own row by processed_at, because the row of another member can take its place."""
+    """Another member's row can take the place of an attempt's own, which it knows by processed_at or MySQL's marker."""
 
-    def __init__(self, sessions: Sessions, handlers: Handlers, group: str) -> None:
-        self._sessions, self._handlers, self._group = sessions, handlers, group
+    def __init__(
+        self,
+        sessions: Sessions,
+        handlers: Handlers,
+        group: str,
+        topics: Sequence[str] = (),
+        on_failure: OnFailure = "dead-letter",
+    ) -> None:
+        self._sessions, self._handlers, self._group, self._topics = sessions, handlers, group, topics
         self._mysql = database_of(sessions.engine.dialect) in ("mysql", "mariadb")
         self._insert = text(_INSERT if self._mysql else f"{_INSERT} ON CONFLICT DO NOTHING RETURNING processed_at")
         # A plain read would use or start the handler's snapshot. This lock needs only the SELECT privilege.
         lock = " LOCK IN SHARE MODE" if self._mysql else ""
-        self._find, self._pruned = text(_FIND + lock), text(_PRUNED + lock)
-        self._has_read_horizon = False
+        self._pruned = text(_PRUNED + lock)
+        self.parked = Parked(group, on_failure, mysql=self._mysql)
+
+    def check_tables(self) -> None:
+        with self._connect() as connection, _independent_of_event():
+            check_tables(connection)
+
+    def count_parked_keys(self, topics: Sequence[str]) -> dict[str, int]:
+        with self._connect() as connection, _independent_of_event():
+            counts = {topic: self.parked.count_keys(connection, topic) for topic in topics}
+            connection.execute(text("SELECT 1"))
+            return counts
+
+    def park(self, record: Record) -> None:
+        with self._connect() as connection, _independent_of_event():
+            self.parked.park(connection, record)
+
+    def _connect(self) -> Connection:
+        with _independent_of_event(UnreachableError):
+            return self._sessions.engine.connect()
 
     def apply(self, record: Record, before_commit: Callable[[], None] = lambda: None) -> str:
         """Makes one attempt in a transaction of its own, and returns what became of the record, for the log."""
-        if not record.is_discard and self._handlers._ignores(record.type):
+        ignored = not record.is_discard and self._handlers._ignores(record.type)
+        if ignored and not record.is_replay:
             return "ignoring"
-        if record.raw_headers is None:
-            raise RejectedError("undecodable", "a header's name is not UTF-8, so the client can read no header")
-        if not record.id:
-            if record.is_discard:
-                return "discarded"
-            raise RejectedError("no-id", "the event_id header is missing, or is not text of up to 255 characters")
-
-        with _independent_of_event():
-            connection = self._sessions.engine.connect()
-        with connection:
+        with self._connect() as connection:
             try:
                 with _independent_of_event():
                     describe_ahead(connection)
+                    is_parked, is_behind = self.parked.look_up(connection, record)
+                if is_parked and not record.is_replay:  # Only its replay may apply it.
+                    return "skipping parked"
                 with connection.begin() as transaction:
-                    return self.apply_in(transaction, record, before_commit)
+                    if record.is_replay:
+                        with _independent_of_event():
+                            self.parked.unpark(connection, record)
+                    if ignored or record.is_release or (record.is_discard and not record.id):
+                        return "ignoring" if ignored else "discarded"
+                    return self.apply_in(transaction, record, before_commit, is_parked=is_parked, is_behind=is_behind)
             except BaseException as error:
                 if self._has_survived(connection, record):
                     raise _partly_applied(summary(error), reason(error)) from error
-                if isinstance(error, Exception) and (connection.invalidated or is_unavailable(error)):
-                    # After a failover, this connection may lead to the former primary.
-                    connection.invalidate()
-                    # A COMMIT without an answer may have succeeded. The next attempt then finds the inbox row.
-                    raise UnavailableError(f"waiting for the database: {summary(error)}") from error
+                _blame_database(connection, error)
                 raise
 
-    def apply_in(self, transaction: Transaction, record: Record, before_commit: Callable[[], None]) -> str:
+    def apply_in(
+        self,
+        transaction: Transaction,
+        record: Record,
+        before_commit: Callable[[], None],
+        *,
+        is_parked: bool = False,
+        is_behind: bool = False,
+    ) -> str:
         """Inserts the inbox row and runs the handler. It commits the transaction or savepoint if it returns APPLIED."""
+        if record.raw_headers is None:
+            raise RejectedError("undecodable", "a header's name is not UTF-8, so the client can read no header")
+        if not record.id:
+            raise RejectedError("no-id", "the event_id header is missing, or is not text of up to 255 characters")
         connection = transaction.connection
+        # An event that was new when it was parked, and still is parked, cannot have been applied and pruned since.
+        known_new = is_parked and "postrider_origin_unapplied" in record.headers
         with _independent_of_event():
             require_transaction(connection)
             own_row = self._add(connection, record)
-            survived = own_row is None and self._has_row(connection, record)
-            pruned = own_row is not None and not record.is_discard and self._before_horizon(connection, record)
+            if record.is_discard:  # The row makes a redelivery of the original a duplicate.
+                if self._mysql:
+                    self.parked.unmark(connection, record)
+                return "discarded"
+            survived = own_row is None and self._is_unfinished(connection, record)
+            pruned = own_row is not None and not known_new and self._before_horizon(connection, record)
         if survived:
             raise _partly_applied("an earlier attempt")
         if own_row is None:
             return "skipping duplicate"
-        if record.is_discard:  # The row makes a redelivery of the original a duplicate.
-            return "discarded"
+        record.unapplied = not pruned
         if pruned:
             raise RejectedError("permanent", "the event is older than the inbox's horizon, and may be a duplicate")
+        if is_behind:
+            raise RejectedError("behind", "an earlier event of its key is parked")
+        if record.is_replay and record.origin_topic not in (record.topic, *self._topics):
+            message = f"the event is from the topic {record.origin_topic!r}, which this member does not read"
+            raise RejectedError("permanent", f"{message}; give consumers with different topics different groups")
         handler, event = self._handlers._decode(record)
         record.inbox_row = own_row
+        if self._mysql:
+            with _independent_of_event():
+                self.parked.mark(connection, record)
+        is_intact = self.parked.unmark if self._mysql else self._is_unfinished
         committed = False
 
         def commit() -> None:
             nonlocal committed
             before_commit()
             # If the handler has swallowed an error that ended the transaction, COMMIT would save a part or nothing.
-            if not transaction.is_active or not self._has_row(connection, record):
+            if not transaction.is_active or not is_intact(connection, record):
                 raise ConsumerError("the transaction was rolled back in the handler; let database errors propagate")
             record.inbox_row = None
             transaction.commit()
@@ -105,7 +165,7 @@ class Inbox:
         return APPLIED
 
     def _add(self, connection: Connection, record: Record) -> object:
-        """Returns processed_at, or None for a duplicate. After a SELECT instead, two members could both go on."""
+        """Returns None for a duplicate. After a SELECT instead, two members could both go on."""
         row = {"group": self._group, "id": record.id}
         if not self._mysql:
             return connection.scalar(self._insert, row)
@@ -115,31 +175,48 @@ class Inbox:
             if error_code(error) == "MySQL 1062":
                 return None
             raise
-        return connection.execute(self._find, row).scalar_one()
+        return True
 
-    def _has_row(self, connection: Connection, record: Record) -> bool:
-        """Reports whether the inbox has the row that the record's last unfinished attempt inserted."""
-        if record.inbox_row is None:
-            return False
-        return bool(connection.scalar(self._find, {"group": self._group, "id": record.id}) == record.inbox_row)
+    def _is_unfinished(self, connection: Connection, record: Record) -> bool:
+        """Reports whether the inbox has a row that an unfinished attempt inserted."""
+        if self._mysql:
+            return self.parked.is_unfinished(connection, record)
+        row = {"group": self._group, "id": record.id}
+        return record.inbox_row is not None and bool(connection.scalar(_FIND, row) == record.inbox_row)
 
     def _has_survived(self, connection: Connection, record: Record) -> bool:
         """Looks for the row after a rollback. If the database does not answer, the next attempt looks again."""
         with suppress(exc.SQLAlchemyError):
-            return not connection.invalidated and self._has_row(connection, record)
+            return (
+                record.inbox_row is not None and not connection.invalidated and self._is_unfinished(connection, record)
+            )
         return False
 
     def _before_horizon(self, connection: Connection, record: Record) -> bool:
         """Reports whether `postrider inbox prune` may have deleted the event's row."""
         written = record.origin_time()
-        # A prune keeps at least the last hour. The first event asks anyway, so that a missing grant shows early.
-        if self._has_read_horizon and datetime.now(UTC) - written < timedelta(minutes=30):
+        if datetime.now(UTC) - written < timedelta(minutes=30):  # A prune keeps at least the last hour.
             return False
         # The margin allows for a producer whose clock is ahead of the database's.
         earliest = stored_time(database_of(connection.dialect), written - timedelta(minutes=5))
-        pruned = connection.scalar(self._pruned, {"group": self._group, "time": earliest}) is not None
-        self._has_read_horizon = True
-        return pruned
+        return connection.scalar(self._pruned, {"group": self._group, "time": earliest}) is not None
+
+
+def _blame_database(connection: Connection, error: BaseException) -> None:
+    """Raises if the database may be at fault. The next attempt sees whether an unanswered COMMIT has succeeded."""
+    found = stated(error)
+    cause = found.cause if found else "event"
+    if isinstance(error, UnavailableError):
+        connection.invalidate()  # After a failover, this connection may lead to the former primary.
+    elif not isinstance(error, Exception) or wait_kind(error) not in ("retriable", "timeout"):
+        return
+    elif cause == "database":
+        connection.invalidate()
+        raise UnavailableError(f"waiting for the database: {summary(error)}") from error
+    elif cause == "disconnect" or connection.invalidated:
+        limit = "wait_timeout" if connection.dialect.name != "postgresql" else "idle_in_transaction_session_timeout"
+        message = f"the connection was lost ({summary(error)}); if that repeats, the handler may outlast {limit}"
+        raise DisconnectedError(f"{message}, or a time limit of its own") from error
 
 
 def _partly_applied(failure: str, detail: str = "") -> RejectedError:
@@ -151,9 +228,10 @@ def _partly_applied(failure: str, detail: str = "") -> RejectedError:
 
 
 @contextmanager
-def _independent_of_event() -> Iterator[None]:
-    """Marks work that is the same for every event, so that its failure never makes a dead letter."""
+def _independent_of_event(kind: type[UnavailableError] = UnavailableError) -> Iterator[None]:
+    """Marks work that is the same for every event, so that its failure never makes a dead letter, and quotes no row."""
     try:
         yield
     except Exception as error:
-        raise UnavailableError(f"cannot use the inbox: {' '.join(reason(error).split())}") from error
+        cause = error.orig if isinstance(error, exc.StatementError) else error
+        raise kind(f"cannot use the inbox: {' '.join(str(cause).split()) or type(cause).__name__}") from error

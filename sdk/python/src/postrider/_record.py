@@ -1,13 +1,24 @@
 """A Kafka record as the inbox sees it, and how far its retries have got. It needs no Kafka client."""
 
+import hashlib
 import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from enum import Enum, auto
 
 # This is about what Python needs for a record beside its bytes.
 _OVERHEAD_BYTES = 1536
+PARKED_ID_BYTES = 255
+PARKED_KEY_CHARACTERS = 191
+
+
+class Step(Enum):
+    ATTEMPT = auto()
+    COPY = auto()  # It has been given up, and the polling thread will copy it to the dead-letter topic.
+    COPYING = auto()
+    PARK = auto()  # A worker will insert its parked row. A row without a copy would lose the event.
 
 
 @dataclass(eq=False)
@@ -22,10 +33,20 @@ class Record:
     timestamp: float = -1  # It is in seconds, and negative if it is unknown.
     leader_epoch: int = -1
 
+    step: Step = Step.ATTEMPT
+    began: float | None = None
     attempts: int = 0
-    failing_for: float = 0  # These seconds leave out the waits for the database.
+    failures: int = 0  # These are the attempts that have counted against it.
+    outages: int = 0
+    failing_for: float = 0  # These seconds leave out the waits for the database and for a worker.
     retry_at: float = 0
+    first_failure: datetime | None = None
+    error: BaseException | None = None
+    kind: str = ""  # Operators see its wait under this word.
     last_failure: str = ""
+    disconnected: bool = False
+    is_behind: bool = False
+    unapplied: bool = False  # The inbox has taken it for new.
     inbox_row: object = None  # This is processed_at of the row that the last unfinished attempt inserted.
 
     def __post_init__(self) -> None:
@@ -34,8 +55,15 @@ class Record:
         self.size += sum(map(len, self.headers.values()))
         self.is_replay = self.topic == f"{self.group}.replay"
         self.is_discard = self.is_replay and "postrider_replay_discard" in self.headers
+        self.is_release = self.is_discard and "postrider_replay_release" in self.headers
         self.type = self.header("event_type", "ce_type", "eventType")
-        self.id = self.earlier("postrider_dead_event_id") or self.header("event_id", "id", "ce_id")
+        self.origin_topic = self.earlier("postrider_dead_topic") or self.topic
+        self.origin_partition = _number(self.earlier("postrider_dead_partition"), self.partition)
+        self.origin_offset = _number(self.earlier("postrider_dead_offset"), self.offset)
+        self.id = self.header("event_id", "id", "ce_id")
+        # The Go consumer may have found the id in the payload.
+        if not self.id and (known := self.earlier("postrider_dead_event_id")) != self._position_id():
+            self.id = known
         if len(self.id) > 255 or "\0" in self.id:  # The inbox could not store it.
             self.id = ""
 
@@ -47,6 +75,38 @@ class Record:
     @property
     def position(self) -> str:
         return f"{self.topic}[{self.partition}]@{self.offset}"
+
+    @property
+    def is_retried(self) -> bool:
+        return self.attempts > 1 and self.step is Step.ATTEMPT
+
+    @property
+    def parked_id(self) -> str:
+        return self.id if 0 < len(self.id.encode()) <= PARKED_ID_BYTES else self._position_id()
+
+    @property
+    def key_text(self) -> str | None:
+        """Returns the key as inbox_parked holds it."""
+        with suppress(UnicodeDecodeError):
+            text = (self.key or b"").decode()
+            if len(text) <= PARKED_KEY_CHARACTERS and "\0" not in text and not text.startswith("sha256:"):
+                return text or None
+        return _hashed(self.key or b"")
+
+    def _position_id(self) -> str:
+        position = f"{self.origin_topic}:{self.origin_partition}:{self.origin_offset}"
+        return position if len(position) <= PARKED_ID_BYTES else _hashed(position.encode())
+
+    def note_failure(self) -> None:
+        self.first_failure = self.first_failure or datetime.now(UTC)
+
+    def log_fields(self, error: str = "") -> dict[str, object]:
+        trace = self.header("traceparent").split("-")
+        optional = {"event_id": self.id, "event_type": self.type, "aggregate_id": self.header("aggregate_id")}
+        optional |= {"trace_id": trace[1] if len(trace) >= 4 else "", "error": error}
+        place = {"topic": self.origin_topic, "partition": self.origin_partition, "offset": self.origin_offset}
+        named = {name: value for name, value in optional.items() if value}
+        return {"group": self.group, **named, **place, "retry_count": max(self.attempts - 1, 0)}
 
     def header(self, *names: str) -> str:
         """Returns the first of these headers that is set, or "" if that is not text."""
@@ -73,3 +133,11 @@ class Record:
                 with suppress(ValueError, OverflowError):
                     times.append(datetime.fromisoformat(match[0]).astimezone(UTC))
         return max(min(times), datetime.fromtimestamp(0, UTC))
+
+
+def _number(text: str, otherwise: int) -> int:
+    return int(text) if text.isascii() and text.isdigit() and len(text) < 19 else otherwise
+
+
+def _hashed(data: bytes) -> str:
+    return f"sha256:{hashlib.sha256(data).hexdigest()}"

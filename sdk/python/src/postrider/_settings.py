@@ -21,6 +21,7 @@ def producer_settings(user: Mapping[str, Any]) -> dict[str, Any]:
     return {
         "message.max.bytes": DEAD_LETTER_BYTES,
         "linger.ms": 0,
+        "allow.auto.create.topics": False,  # The broker would give a deleted dead-letter topic its own retention.
         **admin_settings(user),
         "enable.idempotence": True,
         "delivery.timeout.ms": KAFKA_TIMEOUT * 1000,
@@ -45,8 +46,6 @@ def consumer_settings(user: Mapping[str, Any], group: str) -> dict[str, Any]:
         "group.id": group,
         "auto.offset.reset": "earliest",
         "isolation.level": "read_committed",  # The relay publishes in Kafka transactions.
-        # Only the offsets of finished records are stored. They are committed in the background and at a rebalance.
         "enable.auto.offset.store": False,
-        "enable.auto.commit": True,
-        "auto.commit.interval.ms": 1000,
+        "enable.auto.commit": False,
     }

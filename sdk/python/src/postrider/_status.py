@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Wait:
-    """A partition whose first record has failed, or has been in its handler for over ten seconds."""
+    """A record that its key waits for. It has failed, or has been in its handler for over ten seconds."""
 
     topic: str
     partition: int

@@ -1,4 +1,4 @@
-"""Creates the topics that a consumer needs."""
+"""Creates the topics that a consumer needs, and reads how far its replays have got."""
 
 import logging
 import threading
@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from concurrent.futures import Future
 from typing import Any
 
-from confluent_kafka import KafkaError, KafkaException, TopicCollection
-from confluent_kafka.admin import AdminClient, ConfigResource  # type: ignore[attr-defined]
+from confluent_kafka import ConsumerGroupTopicPartitions, KafkaError, KafkaException, TopicCollection, TopicPartition
+from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec  # type: ignore[attr-defined]
 from confluent_kafka.cimpl import NewTopic
 
 from ._errors import ConsumerError
@@ -23,11 +23,11 @@ class Topics:
     def __init__(self, admin: AdminClient, stopping: threading.Event) -> None:
         self._admin, self._stopping = admin, stopping
 
-    def create(self, group: str, event_topics: Sequence[str]) -> None:
-        """Creates only what is missing, so that existing topics need no Create ACL."""
+    def create(self, group: str, event_topics: Sequence[str]) -> list[str]:
+        """Creates only what is missing, so that existing topics need no Create ACL. Returns what Kafka has refused."""
         copies = [f"{group}.dead", f"{group}.replay"]
         partitions = -1  # This stands for the broker's default.
-        missing = []
+        missing, problems = [], []
         wanted = TopicCollection([*event_topics, *copies])
         for topic, future in self._admin.describe_topics(wanted, request_timeout=KAFKA_TIMEOUT).items():
             try:
@@ -35,17 +35,41 @@ class Topics:
                 if topic in copies:  # These two must have the same number of partitions.
                     partitions = len(description.partitions)
             except KafkaException as error:
-                if error.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
-                    raise ConsumerError(f"cannot describe the topic {topic}: {error.args[0].str()}") from error
-                missing.append(topic)
+                problem = f"cannot describe the topic {topic}: {error.args[0].str()}"
+                if error.args[0].code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
+                    missing.append(topic)
+                elif error.args[0].code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+                    problems.append(problem)
+                else:
+                    raise ConsumerError(problem) from error
 
         # Compaction would keep only a key's last dead letter. A managed cluster may refuse a large size.
-        kept = {"cleanup.policy": "delete"}
-        configs = [*({**kept, "max.message.bytes": str(size)} for size in (DEAD_LETTER_BYTES, 2 << 20)), kept]
+        plain = {"cleanup.policy": "delete"}
+        configs = [*({**plain, "max.message.bytes": str(size)} for size in (DEAD_LETTER_BYTES, 2 << 20)), plain]
         replications = self._replications() if set(missing) & set(copies) else []
         for topic in missing:
-            choices = [NewTopic(topic, partitions, n, config=c | more) for n, more in replications for c in configs]
-            self._create_first_allowed(choices if topic in copies else [NewTopic(topic)])
+            retentions = [{"retention.ms": "-1", "retention.bytes": "-1"}, {}] if topic == copies[0] else [{}]
+            settings = [(n, c | kept | more) for n, more in replications for kept in retentions for c in configs]
+            choices = [NewTopic(topic, partitions, n, config=config) for n, config in settings]
+            problems += self._create_first_allowed(choices if topic in copies else [NewTopic(topic)])
+        return problems
+
+    def replay_offsets(self, group: str) -> tuple[int, int] | None:
+        """Returns the sums of the replay topic's end offsets and of the group's, or None if Kafka does not tell."""
+        name, admin = f"{group}.replay", self._admin
+        try:
+            described = self._await(admin.describe_topics(TopicCollection([name]), request_timeout=1)[name])
+            partitions = [TopicPartition(name, p.id) for p in described.partitions]
+            ends = admin.list_offsets({p: OffsetSpec.latest() for p in partitions}, request_timeout=1)  # type: ignore[no-untyped-call]
+            asked = [ConsumerGroupTopicPartitions(group, partitions)]
+            done = self._await(admin.list_consumer_group_offsets(asked, request_timeout=1)[group]).topic_partitions
+            return sum(self._await(end).offset for end in ends.values()), sum(max(p.offset, 0) for p in done)
+        except (ConsumerError, KafkaException):
+            return None
+
+    def serve(self) -> None:
+        """An idle client still has log lines and token refreshes to serve."""
+        self._admin.poll(0)
 
     def _replications(self) -> list[tuple[int, dict[str, str]]]:
         """Three replicas, two of them in sync, where three brokers have lower defaults; then the defaults."""
@@ -69,7 +93,7 @@ class Topics:
         durable = (REPLICAS if factor < REPLICAS else -1, more)
         return [plain] if durable == plain else [durable, plain]
 
-    def _create_first_allowed(self, choices: Sequence[NewTopic]) -> None:
+    def _create_first_allowed(self, choices: Sequence[NewTopic]) -> list[str]:
         refused_config = (
             KafkaError.POLICY_VIOLATION,
             KafkaError.INVALID_CONFIG,
@@ -80,19 +104,19 @@ class Topics:
             try:
                 self._await(self._admin.create_topics([choice], request_timeout=KAFKA_TIMEOUT)[choice.topic])
                 log.info("created topic %s", choice.topic)
-                return
+                return []
             except KafkaException as error:
                 refusal = error.args[0]
             if refusal.code() == KafkaError.TOPIC_ALREADY_EXISTS:  # Another replica was quicker.
-                return
+                return []
             if refusal.code() not in refused_config:
                 break
-        raise ConsumerError(f"cannot create the topic {choice.topic}, so create it yourself: {refusal.str()}")
+        return [f"cannot create the topic {choice.topic}, so create it yourself: {refusal.str()}"]
 
     def _await(self, future: Future[Any]) -> Any:  # noqa: ANN401 - The client's results have no types.
         """Before confluent-kafka 2.13, a client calls oauth_cb only while it is polled."""
         while not future.done():
             if self._stopping.is_set():
                 raise ConsumerError("the consumer is stopping")
-            self._admin.poll(0.02)
+            self._admin.poll(0.005)
         return future.result()

@@ -1,0 +1,139 @@
+"""The table inbox_parked, which lists the group's dead letters so that later events of their keys can follow them."""
+
+import hashlib
+import math
+import threading
+import time
+from dataclasses import dataclass, field
+from typing import Any
+
+from sqlalchemy import Connection, text
+
+from ._policy import OnFailure
+from ._record import Record
+
+MAX_KEYS = 10_000
+# A key that another member has parked can move here when its topic grows.
+RELOAD_AFTER = 5
+
+_OWN = "inbox_parked WHERE consumer_group = :group AND event_id = :id"
+_OF_TOPIC = "inbox_parked p WHERE consumer_group = :group AND topic = :topic"
+_APPLIED = "EXISTS (SELECT 1 FROM inbox_events e WHERE e.consumer_group = p.consumer_group AND e.event_id = p.event_id)"
+_EARLIER = "kafka_partition = :partition AND kafka_offset < :offset"
+_OTHER = f"SELECT event_id, {_APPLIED} FROM {_OF_TOPIC} AND record_key = :key AND event_id <> :id"
+_INSERT = """INSERT INTO inbox_parked (consumer_group, event_id, topic, record_key, kafka_partition, kafka_offset)
+    VALUES (:group, :id, :topic, :key, :partition, :offset)"""
+_RELEASE = (
+    f"DELETE FROM inbox_parked WHERE consumer_group = :group AND topic = :topic AND record_key = :key AND {_EARLIER}"
+)
+
+
+@dataclass
+class _Keys:
+    """The keys of one topic that may have a row. The others need no lookup."""
+
+    loaded: frozenset[str | None] = frozenset()
+    loaded_at: float = -math.inf
+    added: dict[str | None, float] = field(default_factory=dict)
+
+
+class Parked:
+    def __init__(self, group: str, on_failure: OnFailure, *, mysql: bool) -> None:
+        self._group, self._on_failure = group, on_failure
+        self._insert = text(
+            f"{_INSERT} {'ON DUPLICATE KEY UPDATE topic = topic' if mysql else 'ON CONFLICT DO NOTHING'}"
+        )
+        self._lock = threading.Lock()
+        self._topics: dict[str, _Keys] = {}
+
+    def forget(self, topic: str) -> None:
+        """Is called at an assignment, because the partition's previous owner may have parked keys."""
+        with self._lock:
+            self._topics.pop(topic, None)
+
+    def look_up(self, connection: Connection, record: Record) -> tuple[bool, bool]:
+        """Returns whether the event has a row, and whether it is behind another that has.
+
+        It has a transaction of its own, because on MySQL its reads would start the handler's snapshot.
+        """
+        if not record.is_replay and (self._on_failure == "hold" or not self._may_have(connection, record)):
+            return False, False
+        row = self._row(record)
+        with connection.begin():
+            own = connection.scalar(text(f"SELECT 1 FROM {_OWN}"), row) is not None
+            if self._on_failure != "dead-letter" or not record.key or (own and not record.is_replay):
+                return own, False
+            other = text(f"{_OTHER} {f'AND {_EARLIER}' if record.is_replay else ''} LIMIT 1")
+            while (found := connection.execute(other, row).first()) and found[1]:
+                self._delete(connection, found[0])
+            return own, found is not None
+
+    def count_keys(self, connection: Connection, topic: str) -> int:
+        return len(self._keys(connection, topic).loaded - {None}) if self._on_failure == "dead-letter" else 0
+
+    def park(self, connection: Connection, record: Record) -> None:
+        with connection.begin():
+            connection.execute(self._insert, self._row(record))
+        with self._lock:
+            if keys := self._topics.get(record.origin_topic):
+                keys.added[record.key_text] = time.monotonic()
+
+    def unpark(self, connection: Connection, record: Record) -> None:
+        """Runs in the transaction that applies a replay."""
+        if record.is_release:
+            connection.execute(text(_RELEASE), self._row(record))
+        else:
+            self._delete(connection, record.parked_id)
+
+    # On MySQL, a handler's DDL commits its inbox row, and the process can die before it finds out. So a marker stands
+    # in this table while the handler runs. It is only ever seen if such a commit has saved it.
+
+    def mark(self, connection: Connection, record: Record) -> None:
+        connection.execute(self._insert, self._marker(record))
+
+    def unmark(self, connection: Connection, record: Record) -> bool:
+        return connection.execute(text(f"DELETE FROM {_OWN}"), self._marker(record)).rowcount > 0
+
+    def is_unfinished(self, connection: Connection, record: Record) -> bool:
+        applied = "EXISTS (SELECT 1 FROM inbox_events WHERE consumer_group = :owner AND event_id = :event)"
+        row = self._marker(record) | {"owner": self._group, "event": record.id}
+        return connection.scalar(text(f"SELECT 1 FROM {_OWN} AND {applied}"), row) is not None
+
+    def _marker(self, record: Record) -> dict[str, Any]:
+        digest = hashlib.sha256(f"{self._group}\0{record.id}".encode()).hexdigest()
+        return {"group": "", "id": digest, "topic": "", "key": None, "partition": 0, "offset": 0}
+
+    def _row(self, record: Record) -> dict[str, Any]:
+        origin = {"topic": record.origin_topic, "partition": record.origin_partition, "offset": record.origin_offset}
+        return {"group": self._group, "id": record.parked_id, "key": record.key_text, **origin}
+
+    def _delete(self, connection: Connection, parked_id: str) -> None:
+        connection.execute(text(f"DELETE FROM {_OWN}"), {"group": self._group, "id": parked_id})
+
+    def _may_have(self, connection: Connection, record: Record) -> bool:
+        keys = self._keys(connection, record.topic)
+        with self._lock:
+            if not keys.loaded and not keys.added:
+                return False
+            return len(keys.loaded) > MAX_KEYS or (key := record.key_text) in keys.loaded or key in keys.added
+
+    def _keys(self, connection: Connection, topic: str) -> _Keys:
+        with self._lock:
+            keys, began = self._topics.get(topic) or self._topics.setdefault(topic, _Keys()), time.monotonic()
+        if began - keys.loaded_at <= RELOAD_AFTER:
+            return keys
+        row = {"group": self._group, "topic": topic}
+        with connection.begin():
+            if keys.loaded_at == -math.inf:  # Older members leave the rows of events that they have applied.
+                applied = text(f"SELECT event_id FROM {_OF_TOPIC} AND {_APPLIED} LIMIT 1000")
+                for parked_id in connection.scalars(applied, row).all():
+                    self._delete(connection, parked_id)
+            distinct = text(f"SELECT DISTINCT record_key FROM {_OF_TOPIC} LIMIT {MAX_KEYS + 1}")
+            loaded = frozenset(
+                key.decode() if isinstance(key, bytes) else key for key in connection.scalars(distinct, row)
+            )
+        with self._lock:
+            if began > keys.loaded_at:
+                keys.loaded, keys.loaded_at = loaded, began
+                keys.added = {key: at for key, at in keys.added.items() if at >= began}
+        return keys

@@ -1,0 +1,94 @@
+"""Runs one step of a record in a worker, and reports its outcome to the log, the metrics and the service."""
+
+import inspect
+import logging
+import os
+import time
+import traceback
+from collections.abc import Callable
+from typing import Any
+
+import sqlalchemy
+from sqlalchemy.util import await_only
+
+from ._errors import ConsumerError, DisconnectedError, error_class, reason, summary
+from ._handlers import Event, Handlers
+from ._inbox import APPLIED, Inbox
+from ._metrics import Metrics
+from ._policy import OnFailure, wait_kind
+from ._record import Record, Step
+
+log = logging.getLogger("postrider")
+
+OnDeadLetter = Callable[[Event[Any], BaseException], object]
+
+_LIBRARIES = tuple(directory + os.sep for directory in (os.path.dirname(__file__), sqlalchemy.__path__[0]))
+
+
+class Steps:
+    def __init__(
+        self, inbox: Inbox, handlers: Handlers, on_failure: OnFailure, on_dead_letter: OnDeadLetter | None, group: str
+    ) -> None:
+        self.inbox, self.metrics = inbox, Metrics(group)
+        self._handlers, self._holds, self._on_dead_letter = handlers, on_failure == "hold", on_dead_letter
+
+    def run(self, record: Record, raise_if_canceled: Callable[[], None]) -> BaseException | None:
+        began = time.monotonic()
+        try:
+            if record.step is Step.PARK:
+                self.inbox.park(record)
+            else:
+                outcome = self.inbox.apply(record, raise_if_canceled)
+        except BaseException as error:  # Not even sys.exit() in a handler may end a worker.
+            raise_if_canceled()  # The record then keeps its offset, and the next owner reads it again.
+            if (kind := wait_kind(error)) != "behind":
+                self._log_failure(record, error, kind)
+                if self._holds or error_class(error) == "retriable":
+                    self.metrics.attempted(record, "retry", time.monotonic() - began)
+            return error
+        if record.step is Step.PARK and record.error:
+            self._announce(record, record.error)
+        else:
+            is_new = outcome in (APPLIED, "ignoring")
+            self.metrics.attempted(record, "ok" if is_new else "duplicate", time.monotonic() - began)
+            if log.isEnabledFor(logging.INFO):
+                log.info("%s %s", outcome, record, extra=record.log_fields())
+        return None
+
+    def _announce(self, record: Record, error: BaseException) -> None:
+        kind, fields = error_class(error), record.log_fields(summary(error))
+        self.metrics.gave_up(record, kind)
+        message = "%s is a dead letter (%s); see: postrider deadletters list --group %s"
+        log.error(message, record, kind, record.group, extra=fields)
+        if not self._on_dead_letter:
+            return
+        if isinstance(error, DisconnectedError) and error.__cause__:
+            error = error.__cause__
+        try:
+            if inspect.isawaitable(result := self._on_dead_letter(self._handlers._event_of(record), error)):
+                await_only(result)
+        except (Exception, SystemExit) as failure:
+            log.error("on_dead_letter failed for %s: %s", record, summary(failure), extra=fields)
+
+    def _log_failure(self, record: Record, error: BaseException, kind: str) -> None:
+        cause, stack = summary(error), ""
+        is_new, record.last_failure, fields = cause != record.last_failure, cause, record.log_fields(cause)
+        record.note_failure()
+        if kind == "retry-after":
+            log.log(
+                logging.INFO if is_new else logging.DEBUG, "%s waits at its handler's request", record, extra=fields
+            )
+            return
+        if is_new and not isinstance(error, ConsumerError):
+            # The libraries' frames would bury the one that matters, which is in the handler.
+            own = (f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(_LIBRARIES))
+            stack = "".join(f"\n  at {f.name} ({f.filename}:{f.lineno})" for f in own if "contextlib" not in f.filename)
+        message = "%s failed, attempt %d, at %s: %s%s"
+        log.warning(message, record, record.attempts, record.position, cause, stack, extra=fields)
+        if self._holds and record.attempts == 1:
+            log.warning(
+                "%s holds its partition; for the error's message, set this logger to DEBUG", record, extra=fields
+            )
+        # Until there is a dead letter, only this has the message. It can quote the payload, so the user must ask.
+        if log.isEnabledFor(logging.DEBUG):
+            log.debug("%s: %r", record, reason(error), extra=fields)

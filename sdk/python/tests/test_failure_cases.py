@@ -1,0 +1,90 @@
+"""Compares the package with the cases that all three libraries share."""
+
+import inspect
+import sqlite3
+from types import SimpleNamespace
+
+import pytest
+from shop import CASES, record
+from sqlalchemy import exc
+
+from postrider import (
+    AsyncConsumer,
+    Consumer,
+    PermanentError,
+    _backlog,
+    _dead_letters,
+    _parked,
+    _policy,
+    _record,
+    _replays,
+    _reports,
+)
+from postrider._errors import reason, stated
+
+
+class DatabaseError(Exception):
+    pass
+
+
+def error_of(case):
+    message = case.get("message", "failed")
+    if "code" in case:
+        driver = DatabaseError(case["code"], message)
+    elif "name" in case:
+        driver = sqlite3.OperationalError(message)
+        driver.sqlite_errorname = case["name"]
+    else:
+        driver = DatabaseError(f"{message}\nDETAIL: {case.get('detail')}")
+        driver.sqlstate = case["sqlstate"]
+        fields = {"constraint_name": "constraint", "source_function": "routine", "message_primary": "message"}
+        driver.diag = SimpleNamespace(**{name: case.get(key) for name, key in fields.items()})
+    return exc.DBAPIError("INSERT 'hush'", {"name": "hush"}, driver)
+
+
+def test_each_code_has_its_cause():
+    for case in (*CASES["postgres"], *CASES["mysql"], *CASES["sqlite"]):
+        wrapped = ValueError()
+        wrapped.__cause__ = error_of(case)
+        assert stated(ExceptionGroup("", [wrapped])).cause == case["cause"], case
+
+
+@pytest.mark.parametrize("case", CASES["reduced_errors"], ids=lambda case: case["text"])
+def test_a_databases_error_is_reduced(case):
+    error = error_of(case)
+    assert reason(error) == f"DBAPIError {case['text']}"
+    assert reason(error.orig) == f"DatabaseError {case['text']}"
+    own = PermanentError(f"cannot add: {error}")
+    own.__context__ = error
+    assert reason(own) == f"PermanentError: cannot add: {case['text']}"
+
+
+def test_keys_and_headers_are_stored_alike():
+    for case in CASES["key_texts"]:
+        assert record(key=bytes.fromhex(case["hex"]) * case.get("repeat", 1)).key_text == case["text"]
+    failed = record()
+    failed.unapplied = True
+    headers = _dead_letters.dead_letter_headers(failed, PermanentError(), skipped=True)
+    assert [name for name, _ in headers[2:]] == CASES["dead_letter_headers"]
+    release = record(topic="g.replay", headers=[(name, b"1") for name in CASES["replay_headers"].values()])
+    assert (release.is_discard, release.is_release) == (True, True)
+
+
+def test_the_limits_are_the_same():
+    [retry] = {inspect.signature(kind).parameters["retry_for"].default for kind in (Consumer, AsyncConsumer)}
+    limits = {
+        "retry_seconds": retry.total_seconds(),
+        "first_pause_milliseconds": _policy.FIRST_PAUSE * 1000,
+        "longest_pause_seconds": _policy.LONGEST_PAUSE,
+        "reason_bytes": _dead_letters.REASON_BYTES,
+        "parked_id_bytes": _record.PARKED_ID_BYTES,
+        "parked_key_characters": _record.PARKED_KEY_CHARACTERS,
+        "remembered_parked_keys": _parked.MAX_KEYS,
+        "parked_keys_reload_seconds": _parked.RELOAD_AFTER,
+        "offset_metadata_bytes": _reports.METADATA_BYTES,
+        "report_after_seconds": _reports.REPORT_AFTER,
+        "replay_check_milliseconds": _backlog.REPLAY_CHECK * 1000,
+        "replay_grace_seconds": _replays.GRACE,
+        "replay_timeout_seconds": _replays.TIMEOUT,
+    }
+    assert limits.items() <= CASES["limits"].items()
