@@ -2,17 +2,17 @@ package io.github.postrider.spring;
 
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
-import io.github.postrider.spring.PostriderConsumer.Wait;
+import io.github.postrider.spring.Delivery.Step;
+import io.github.postrider.spring.Failure.Kind;
+import io.github.postrider.spring.Partition.Snapshot;
 import java.time.Duration;
-import java.util.ArrayDeque;
-import java.util.ArrayList;
+import java.time.Instant;
 import java.util.Collection;
-import java.util.Comparator;
-import java.util.Deque;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.function.BooleanSupplier;
 import java.util.function.LongSupplier;
 import org.apache.kafka.common.TopicPartition;
@@ -22,49 +22,49 @@ import org.apache.kafka.common.TopicPartition;
  * most one record at work, and a wait for a retry holds no worker.
  */
 final class Backlog {
-    private static final Duration SLOW_HANDLER = Duration.ofSeconds(10);
     private static final long LONGEST_REST = Duration.ofSeconds(30).toNanos();
+    // Nothing signals that a retry has come due.
+    private static final int TICK_MILLIS = 20;
 
-    private static final class Queue {
-        final Deque<Delivery> records = new ArrayDeque<>();
-        long bytes;
-        long retryAt;
-        boolean leaving;
-    }
+    /** The bytes of the records that nothing has looked at yet, and of all that are unfinished. */
+    record Sizes(long fresh, long unfinished) {}
 
-    private record Attempt(Delivery delivery, long began) {}
+    private record Attempt(Partition partition, long began) {}
 
     // A partition moves to the end when it has had its turn, and is removed when it is empty.
-    private final Map<TopicPartition, Queue> queues = new LinkedHashMap<>();
+    private final Map<TopicPartition, Partition> partitions = new LinkedHashMap<>();
     // These include partitions that have been revoked.
     private final Map<TopicPartition, Attempt> running = new HashMap<>();
+    // The copier waits apart from the workers, so that the events that succeed do not wake it.
+    private final Runnable wakeCopier;
+    private final Policy policy;
     private final int workers;
     private final LongSupplier nanoTime;
     private final long origin;
     private long retriesResumeAt;
+    private boolean stopping;
     private boolean stopped;
 
-    Backlog(int workers, LongSupplier nanoTime) {
+    Backlog(Policy policy, int workers, Runnable wakeCopier, LongSupplier nanoTime) {
+        this.policy = policy;
         this.workers = workers;
+        this.wakeCopier = wakeCopier;
         this.nanoTime = nanoTime;
         origin = nanoTime.getAsLong();
     }
 
     synchronized void add(List<Delivery> deliveries) {
         for (Delivery delivery : deliveries) {
-            Queue queue = queues.computeIfAbsent(delivery.partition, partition -> new Queue());
-            queue.records.add(delivery);
-            queue.bytes += delivery.size;
+            partitions.computeIfAbsent(delivery.partition, place -> new Partition(policy.holds)).add(delivery, now());
         }
         notifyAll();
     }
 
-    /** Waits for a record to attempt, after which the worker must call end. It returns null after a stop. */
+    /** Waits for a record, for whose step the worker must then call end. It returns null after a stop. */
     synchronized Delivery take() throws InterruptedException {
         Delivery delivery = null;
         while (!stopped && (delivery = begin()) == null) {
-            // Nothing signals that a retry has come due.
-            wait(queues.isEmpty() ? 0 : 20);
+            wait(partitions.isEmpty() ? 0 : TICK_MILLIS);
         }
         return delivery;
     }
@@ -72,75 +72,126 @@ final class Backlog {
     /** Returns a record that is ready, or null. */
     synchronized Delivery begin() {
         long now = now();
-        for (var entry : queues.entrySet()) {
-            Queue queue = entry.getValue();
-            Delivery first = queue.records.getFirst();
+        for (var entry : partitions.entrySet()) {
+            Partition partition = entry.getValue();
             // After a rebalance, an attempt from the partition's previous assignment may still be running.
-            if (!queue.leaving && !running.containsKey(first.partition)
-                    && (first.attempts == 0 || now >= Math.max(queue.retryAt, retriesResumeAt))) {
-                queues.put(first.partition, queues.remove(first.partition));
-                running.put(first.partition, new Attempt(first, now));
-                first.attempts++;
-                return first;
+            Delivery next = running.containsKey(entry.getKey()) ? null
+                    : partition.next(delivery -> isReady(delivery, partition, now));
+            if (next != null) {
+                partitions.put(next.partition, partitions.remove(next.partition));
+                running.put(next.partition, new Attempt(partition, now));
+                partition.begin(next, now);
+                next.attempts += next.step == Step.ATTEMPT ? 1 : 0;
+                return next;
             }
         }
         return null;
     }
 
-    /** Ends an attempt. The pause is the time until the next one, or null if the record is finished. */
-    synchronized void end(Delivery delivery, Duration pause) {
+    private boolean isReady(Delivery delivery, Partition partition, long now) {
+        return now >= delivery.retryAt && switch (delivery.step) {
+            case ATTEMPT -> !stopping && !partition.leaving && (delivery.attempts == 0 || now >= retriesResumeAt);
+            // A dead letter is finished even at the end, or the next owner would write another.
+            case PARK -> true;
+            case COPY, COPYING -> false;
+        };
+    }
+
+    /** Ends a step. Without a failure, the record is finished. */
+    synchronized void end(Delivery delivery, Failure failure) {
         long now = now();
-        long took = now - running.remove(delivery.partition).began();
+        Attempt attempt = running.remove(delivery.partition);
+        Partition partition = attempt.partition();
+        long took = now - attempt.began();
         // Slow retries get at most half of the time, so that they cannot starve the rest.
-        if (delivery.attempts > 1) {
+        if (delivery.attempts > 1 && delivery.step == Step.ATTEMPT) {
             retriesResumeAt = now + Math.min(took / workers, LONGEST_REST);
         }
-        Queue queue = queues.get(delivery.partition);
-        if (queue != null && queue.records.getFirst() == delivery) {
-            if (pause != null) {
-                queue.retryAt = now + pause.toNanos();
-            } else {
-                queue.bytes -= queue.records.removeFirst().size;
-                if (queue.records.isEmpty()) {
-                    queues.remove(delivery.partition);
-                }
+        partition.running = null;
+        partition.outage = failure != null && failure.kind == Kind.UNREACHABLE ? delivery : null;
+        if (failure != null) {
+            partition.hold(delivery);
+            fail(delivery, failure, Duration.ofNanos(took));
+        } else {
+            partition.finish(delivery, now);
+            if (partition.bytes == 0) {
+                partitions.remove(delivery.partition, partition);
             }
         }
         notifyAll();
     }
 
-    synchronized long bytes(TopicPartition partition) {
-        Queue queue = queues.get(partition);
-        return queue == null ? 0 : queue.bytes;
+    private void fail(Delivery delivery, Failure failure, Duration took) {
+        delivery.waitsFor = failure.kind.word;
+        if (delivery.step == Step.PARK) {
+            resume(delivery, Step.PARK, Policy.outagePause(delivery));
+            return;
+        }
+        delivery.failure = failure;
+        delivery.firstFailure = Objects.requireNonNullElseGet(delivery.firstFailure, Instant::now);
+        delivery.attempts -= failure.kind == Kind.BEHIND ? 1 : 0;
+        Duration pause = policy.pause(delivery, failure, took);
+        if (pause != null) {
+            resume(delivery, Step.ATTEMPT, pause);
+        } else {
+            delivery.outages = 0;
+            resume(delivery, Step.COPY, Duration.ZERO);
+            wakeCopier.run();
+        }
     }
 
-    /** Returns the partition's first unfinished record, or null. */
-    synchronized Delivery first(TopicPartition partition) {
-        Queue queue = queues.get(partition);
-        return queue == null ? null : queue.records.getFirst();
+    /** Returns the records that are due for the dead-letter topic. The caller must resume each. */
+    synchronized List<Delivery> takeCopies() {
+        long now = now();
+        List<Delivery> due = partitions.values().stream().flatMap(Partition::heads)
+                .filter(head -> head.step == Step.COPY && head.retryAt <= now).toList();
+        due.forEach(delivery -> delivery.step = Step.COPYING);
+        return due;
     }
 
-    /** Begins no further record of these partitions, and waits for those that are at work. */
-    synchronized void leave(Collection<TopicPartition> partitions, Duration limit) throws InterruptedException {
-        partitions.stream().filter(queues::containsKey).forEach(partition -> queues.get(partition).leaving = true);
-        await(() -> partitions.stream().noneMatch(running::containsKey), limit);
+    synchronized void resume(Delivery delivery, Step step, Duration pause) {
+        delivery.step = step;
+        delivery.retryAt = now() + pause.toNanos();
+        notifyAll();
+    }
+
+    synchronized Sizes sizes(TopicPartition place) {
+        Partition partition = partitions.get(place);
+        return partition == null ? new Sizes(0, 0) : new Sizes(partition.freshBytes, partition.bytes);
+    }
+
+    /** Describes the partitions that have unfinished records. */
+    synchronized Map<TopicPartition, Snapshot> snapshots() {
+        var snapshots = new HashMap<TopicPartition, Snapshot>();
+        partitions.forEach((place, partition) -> snapshots.put(place, partition.snapshot(now())));
+        return snapshots;
+    }
+
+    /** Begins no further attempt in these partitions, and waits for the records that are at work. */
+    synchronized void leave(Collection<TopicPartition> places, Duration limit) throws InterruptedException {
+        places.stream().filter(partitions::containsKey).forEach(place -> partitions.get(place).leaving = true);
+        await(() -> places.stream().noneMatch(this::isBusy), limit);
     }
 
     /** Drops the records of these partitions. Their next owner reads them again. */
-    synchronized void drop(Collection<TopicPartition> partitions) {
-        partitions.forEach(queues::remove);
+    synchronized void drop(Collection<TopicPartition> places) {
+        places.forEach(partitions::remove);
     }
 
     synchronized void dropAll() {
-        queues.clear();
+        partitions.clear();
     }
 
-    /** Begins no further record, and returns those that are still at work when the limit is over. */
+    /** Begins no further attempt, and returns the records that are still at work when the limit is over. */
     synchronized List<Delivery> stop(Duration limit) throws InterruptedException {
-        stopped = true;
-        notifyAll();
-        await(running::isEmpty, limit);
-        return running.values().stream().map(Attempt::delivery).toList();
+        stopping = true;
+        try {
+            await(() -> running.isEmpty() && partitions.keySet().stream().noneMatch(this::isBusy), limit);
+        } finally {
+            stopped = true;
+            notifyAll();
+        }
+        return running.values().stream().map(attempt -> attempt.partition().running).toList();
     }
 
     /** Returns how long no worker has been free. */
@@ -149,23 +200,10 @@ final class Backlog {
                 : Duration.ofNanos(now() - running.values().stream().mapToLong(Attempt::began).max().orElseThrow());
     }
 
-    synchronized List<Wait> waits() {
-        var firsts = new HashMap<TopicPartition, Delivery>();
-        queues.forEach((partition, queue) -> firsts.put(partition, queue.records.getFirst()));
-        running.forEach((partition, attempt) -> firsts.put(partition, attempt.delivery()));
-        var waits = new ArrayList<Wait>();
-        firsts.forEach((partition, first) -> {
-            Attempt attempt = running.get(partition);
-            Duration took = Duration.ofNanos(attempt == null ? 0 : now() - attempt.began());
-            String reason = took.compareTo(SLOW_HANDLER) > 0
-                    ? "its handler has run for " + took.toSeconds() + " s" : first.lastFailure;
-            if (reason != null) {
-                waits.add(new Wait(partition.topic(), partition.partition(), first.record.offset(), first.id,
-                        first.attempts, reason));
-            }
-        });
-        waits.sort(Comparator.comparing(Wait::topic).thenComparing(Wait::partition));
-        return waits;
+    /** Reports whether a handler runs, or a dead letter is being written. */
+    private boolean isBusy(TopicPartition place) {
+        return running.containsKey(place) || (partitions.containsKey(place)
+                && partitions.get(place).heads().anyMatch(head -> head.step != Step.ATTEMPT && head.outages == 0));
     }
 
     private void await(BooleanSupplier done, Duration limit) throws InterruptedException {

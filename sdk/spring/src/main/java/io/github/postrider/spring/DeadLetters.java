@@ -2,6 +2,7 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.github.postrider.spring.PostriderProperties.OnFailure;
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
 import java.time.Instant;
@@ -14,8 +15,9 @@ import org.springframework.kafka.core.KafkaTemplate;
 
 /** Writes dead letters in the format that {@code postrider deadletters} and the console read. */
 final class DeadLetters {
-    /** How long a write may block a worker. After that, only the record's partition waits. */
+    /** How long a write may block the other dead letters. */
     static final int WAIT_MILLIS = 2000;
+    static final int REASON_BYTES = 1024;
 
     private final PostriderProperties properties;
     private final KafkaTemplate<byte[], byte[]> template;
@@ -27,37 +29,42 @@ final class DeadLetters {
         template.setProducerListener(null);
     }
 
-    CompletableFuture<?> send(Delivery delivery, Failure failure) {
+    CompletableFuture<?> send(Delivery delivery) {
         var record = delivery.record;
-        var headers = new RecordHeaders(record.headers().toArray());
-        set(headers, "postrider_dead_group", properties.group());
-        setPosition(headers, delivery, "postrider_dead_topic", record.topic());
-        setPosition(headers, delivery, "postrider_dead_partition", record.partition());
-        setPosition(headers, delivery, "postrider_dead_offset", record.offset());
-        set(headers, "postrider_dead_class", failure.kind.deadLetterClass);
-        set(headers, "postrider_dead_reason", truncate(failure.reason(), 1024));
-        set(headers, "postrider_dead_event_id", delivery.id);
-        set(headers, "postrider_dead_attempts", delivery.attempts);
-        set(headers, "postrider_dead_last", Instant.now());
-        // Without this, a replay would look new and pass the inbox's horizon.
-        set(headers, "postrider_origin_time", delivery.originTime());
-        // Only the Go consumer writes these, and they would be wrong for this failure.
-        headers.remove("postrider_dead_first").remove("postrider_origin_unapplied");
+        Headers headers = headers(properties, delivery);
         return template.send(new ProducerRecord<>(properties.deadTopic(), null, record.key(), record.value(), headers));
+    }
+
+    /** The commands recognize a consumer that parks keys by the order of these. */
+    static Headers headers(PostriderProperties properties, Delivery delivery) {
+        var headers = new RecordHeaders();
+        for (var header : delivery.record.headers()) {
+            if (!header.key().startsWith("postrider_dead_") && !header.key().startsWith("postrider_origin_")) {
+                headers.add(header);
+            }
+        }
+        add(headers, "postrider_dead_group", properties.group());
+        add(headers, "postrider_dead_topic", delivery.originTopic);
+        add(headers, "postrider_dead_partition", delivery.originPartition());
+        add(headers, "postrider_dead_offset", delivery.originOffset());
+        add(headers, "postrider_dead_event_id", delivery.parkedId());
+        add(headers, "postrider_dead_class", delivery.failure.kind.deadLetterClass);
+        add(headers, "postrider_dead_reason", truncate(delivery.failure.reason(), REASON_BYTES));
+        add(headers, "postrider_dead_attempts", delivery.attempts);
+        add(headers, "postrider_dead_first", delivery.firstFailure);
+        add(headers, "postrider_dead_last", Instant.now());
+        // Without this, a replay would look new and pass the inbox's horizon.
+        add(headers, "postrider_origin_time", delivery.originTime());
+        add(headers, "postrider_origin_unapplied", delivery.unapplied ? 1 : null);
+        add(headers, "postrider_origin_skipped", properties.onFailure() == OnFailure.SKIP ? 1 : null);
+        return headers;
     }
 
     void close() {
         template.getProducerFactory().reset();
     }
 
-    /** A replayed record that fails again keeps its original position. */
-    private static void setPosition(Headers headers, Delivery delivery, String name, Object current) {
-        String original = delivery.replayed ? delivery.header(name) : null;
-        set(headers, name, original == null ? current : original);
-    }
-
-    private static void set(Headers headers, String name, Object value) {
-        headers.remove(name);
+    private static void add(Headers headers, String name, Object value) {
         if (value != null) {
             headers.add(name, value.toString().getBytes(UTF_8));
         }

@@ -2,18 +2,27 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.format.DateTimeParseException;
 import java.util.Arrays;
+import java.util.HexFormat;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
+import java.util.Objects;
 import java.util.regex.Pattern;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.common.TopicPartition;
+import org.slf4j.spi.LoggingEventBuilder;
 
 /** A record, what its headers say, and how far its attempts have got. */
 final class Delivery {
+    /** A record that was given up is copied before its parked row is inserted, or a crash could lose the event. */
+    enum Step { ATTEMPT, COPY, COPYING, PARK }
+
+    static final int PARKED_ID_BYTES = 255;
+    static final int PARKED_KEY_CHARACTERS = 191;
     private static final Pattern TIME = Pattern.compile("\\d{4}-\\d\\d-\\d\\dT[\\d:.]+(Z|[+-]\\d\\d:\\d\\d)");
     private static final Pattern CONTROL = Pattern.compile("\\p{Cc}");
     // This is about what the JVM needs for a record beside its bytes.
@@ -22,27 +31,42 @@ final class Delivery {
     final ConsumerRecord<byte[], byte[]> record;
     final TopicPartition partition;
     final boolean replayed;
+    final String originTopic;
     final long size;
     // These two are null if they are missing or unusable.
     final String id;
     final String type;
 
     // Only the worker that has the record changes these, and the backlog's lock hands them to the next one.
+    Step step = Step.ATTEMPT;
+    Long began;
+    long retryAt;
     int attempts;
-    /** How long the handler has been failing, without outages. */
+    /** The attempts that have counted against it. */
+    int failures;
+    int outages;
+    /** How long the handler has been failing, without the waits for the database and for a worker. */
     Duration failingFor = Duration.ZERO;
+    Instant firstFailure;
+    boolean disconnected;
+    /** Whether the inbox has taken it for new. */
+    boolean unapplied;
     /** The processed_at of the inbox row that the last unfinished attempt inserted. */
     Instant inboxRow;
-    CompletableFuture<?> deadLetter;
+    volatile Failure failure;
+    volatile String waitsFor = "running";
     volatile String lastFailure;
 
     Delivery(ConsumerRecord<byte[], byte[]> record, String replayTopic) {
         this.record = record;
         partition = new TopicPartition(record.topic(), record.partition());
         replayed = record.topic().equals(replayTopic);
-        String named = replayed
-                ? header("postrider_dead_event_id", "event_id", "id", "ce_id")
-                : header("event_id", "id", "ce_id");
+        originTopic = Objects.requireNonNullElse(earlier("postrider_dead_topic"), record.topic());
+        String named = header("event_id", "id", "ce_id");
+        // The Go consumer may have found the id in the payload.
+        if (named == null && replayed && !positionId().equals(earlier("postrider_dead_event_id"))) {
+            named = earlier("postrider_dead_event_id");
+        }
         id = named != null && named.indexOf(0) < 0 && named.codePointCount(0, named.length()) <= 255 ? named : null;
         type = header("event_type", "ce_type", "eventType");
         long bytes = OVERHEAD_BYTES + length(record.key()) + length(record.value());
@@ -57,8 +81,7 @@ final class Delivery {
         for (String name : names) {
             var header = record.headers().lastHeader(name);
             if (header != null && length(header.value()) > 0) {
-                String text = new String(header.value(), UTF_8);
-                return Arrays.equals(text.getBytes(UTF_8), header.value()) ? text : null;
+                return text(header.value());
             }
         }
         return null;
@@ -66,6 +89,57 @@ final class Delivery {
 
     boolean isDiscard() {
         return replayed && record.headers().lastHeader("postrider_replay_discard") != null;
+    }
+
+    boolean isRelease() {
+        return isDiscard() && record.headers().lastHeader("postrider_replay_release") != null;
+    }
+
+    int originPartition() {
+        String number = earlier("postrider_dead_partition");
+        return number != null && number.matches("\\d{1,9}") ? Integer.parseInt(number) : record.partition();
+    }
+
+    long originOffset() {
+        String number = earlier("postrider_dead_offset");
+        return number != null && number.matches("\\d{1,18}") ? Long.parseLong(number) : record.offset();
+    }
+
+    String parkedId() {
+        return id != null && id.getBytes(UTF_8).length <= PARKED_ID_BYTES ? id : positionId();
+    }
+
+    /** Returns the key as inbox_parked holds it, or null if there is none. */
+    String keyText() {
+        if (length(record.key()) == 0) {
+            return null;
+        }
+        String text = text(record.key());
+        return text != null && text.codePointCount(0, text.length()) <= PARKED_KEY_CHARACTERS && text.indexOf(0) < 0
+                && !text.startsWith("sha256:") ? text : "sha256:" + sha256(record.key());
+    }
+
+    private String positionId() {
+        String position = originTopic + ":" + originPartition() + ":" + originOffset();
+        return position.length() <= PARKED_ID_BYTES ? position : "sha256:" + sha256(position);
+    }
+
+    /** Returns a header that a replay has kept from its dead letter, or null. */
+    private String earlier(String name) {
+        return replayed ? header(name) : null;
+    }
+
+    LoggingEventBuilder withFields(LoggingEventBuilder line, String group, String error) {
+        String[] trace = Objects.toString(header("traceparent"), "").split("-");
+        String[] texts = {"group", group, "event_id", id, "event_type", type, "aggregate_id", header("aggregate_id"),
+            "trace_id", trace.length >= 4 ? trace[1] : null, "topic", originTopic, "error", error};
+        for (int i = 0; i < texts.length; i += 2) {
+            if (texts[i + 1] != null) {
+                line.addKeyValue(texts[i], printable(texts[i + 1]));
+            }
+        }
+        return line.addKeyValue("partition", originPartition()).addKeyValue("offset", originOffset())
+                .addKeyValue("retry_count", Math.max(attempts - 1, 0));
     }
 
     /** A replay has a new timestamp, so the event's age comes from the earliest time that the record carries. */
@@ -102,6 +176,24 @@ final class Delivery {
     /** Keeps a header's text from forging a line in the log. */
     static String printable(String text) {
         return CONTROL.matcher(text).replaceAll("?");
+    }
+
+    static String sha256(String text) {
+        return sha256(text.getBytes(UTF_8));
+    }
+
+    private static String sha256(byte[] bytes) {
+        try {
+            return HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(bytes));
+        } catch (NoSuchAlgorithmException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    /** Returns null if the bytes are not UTF-8. */
+    private static String text(byte[] bytes) {
+        String text = new String(bytes, UTF_8);
+        return Arrays.equals(text.getBytes(UTF_8), bytes) ? text : null;
     }
 
     private static int length(byte[] bytes) {

@@ -1,45 +1,51 @@
 package io.github.postrider.spring;
 
 import java.sql.SQLException;
-import java.sql.SQLTransientConnectionException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Objects;
-import java.util.Set;
 import java.util.stream.Stream;
 
 /** Why an attempt failed. Its own message is safe to log, but those of its causes can quote the payload. */
 final class Failure extends RuntimeException {
     static final String HANDLER_FAILED = "the handler failed";
     private static final long serialVersionUID = 1;
+    // The exceptions of these libraries repeat the driver's text or the SQL.
+    private static final String WRAPPERS =
+            "(org\\.(springframework|hibernate|mybatis|apache\\.ibatis|jooq|jdbi)|jakarta\\.persistence)\\..*";
+    private static final int MAX_CAUSES = 50;
 
     enum Kind {
         /** The event is not at fault, so it never becomes a dead letter. */
-        UNAVAILABLE(null),
-        RETRIABLE("retriable"),
-        UNKNOWN_TYPE("retriable"),
-        PERMANENT("permanent"),
-        UNDECODABLE("undecodable"),
-        NO_ID("no-id");
+        UNAVAILABLE("retriable", "database"),
+        /** The database takes no connection, so other keys need not be tried. */
+        UNREACHABLE("retriable", "database"),
+        /** The connection was lost in the handler. If the database is down, the next attempt shows that. */
+        DISCONNECTED("retriable", "database"),
+        RETRY_AFTER("retriable", "retry-after"),
+        TIMEOUT("retriable", "timeout"),
+        RETRIABLE("retriable", "retriable"),
+        UNKNOWN_TYPE("retriable", "no-handler"),
+        PERMANENT("permanent", "permanent"),
+        UNDECODABLE("undecodable", "undecodable"),
+        NO_ID("no-id", "no-id"),
+        BEHIND("behind", "behind");
 
         final String deadLetterClass;
+        /** The word under which operators see the wait. */
+        final String word;
 
-        Kind(String deadLetterClass) {
+        Kind(String deadLetterClass, String word) {
             this.deadLetterClass = deadLetterClass;
+            this.word = word;
+        }
+
+        boolean isRetried() {
+            return deadLetterClass.equals("retriable");
         }
     }
-
-    // These mean a lost connection, a deadlock or lock timeout, or a server that is full, read-only or stopping.
-    private static final String TRANSIENT_STATES = "08...|40...|53100|53300|55P03|57P..|25006";
-    private static final Set<Integer> TRANSIENT_MYSQL_CODES =
-            Set.of(1020, 1021, 1040, 1047, 1053, 1114, 1205, 1213, 1290, 1792, 1836, 1927, 3101, 4031);
-
-    // A unique or foreign key depends on other rows, so a race or a late parent cures itself.
-    private static final String CONFLICT_STATES = "23001|23503|23505|23P01";
-    private static final Set<Integer> CONFLICT_MYSQL_CODES = Set.of(1022, 1062, 1216, 1217, 1451, 1452, 1586);
-
-    // These mean invalid data or any other violated constraint.
-    private static final String PERMANENT_STATES = "22...|23...";
-    private static final Set<Integer> PERMANENT_MYSQL_CODES = Set.of(3819, 4025);
 
     final Kind kind;
 
@@ -57,62 +63,104 @@ final class Failure extends RuntimeException {
         if (error instanceof Failure failure) {
             return failure;
         }
-        if (hasSqlError(error, TRANSIENT_STATES, TRANSIENT_MYSQL_CODES)
-                || chain(error).stream().anyMatch(Failure::isLostConnection)) {
-            return new Failure(Kind.UNAVAILABLE, "the database is busy or unavailable", error);
+        List<Throwable> tree = tree(error);
+        if (tree.stream().anyMatch(PermanentException.class::isInstance)) {
+            return new Failure(Kind.PERMANENT, HANDLER_FAILED, error);
         }
-        boolean refused = hasSqlError(error, PERMANENT_STATES, PERMANENT_MYSQL_CODES)
-                && !hasSqlError(error, CONFLICT_STATES, CONFLICT_MYSQL_CODES);
-        boolean permanent = refused || chain(error).stream().anyMatch(PermanentException.class::isInstance);
-        return new Failure(permanent ? Kind.PERMANENT : Kind.RETRIABLE, HANDLER_FAILED, error);
-    }
-
-    private static boolean isLostConnection(Throwable error) {
-        // This is a pool's timeout. MariaDB's driver also uses the class for errors of the server, such as SIGNAL.
-        if (error instanceof SQLTransientConnectionException e) {
-            return e.getErrorCode() <= 0 || e.getCause() != null;
+        if (tree.stream().anyMatch(RetryAfterException.class::isInstance)) {
+            return new Failure(Kind.RETRY_AFTER, HANDLER_FAILED, error);
         }
         // HikariCP has no SQLSTATE for a connection that it has closed after an earlier error.
-        return error instanceof SQLException && "Connection is closed".equals(error.getMessage());
+        if (tree.stream().anyMatch(e -> e instanceof SQLException && "Connection is closed".equals(e.getMessage()))) {
+            return disconnected(error);
+        }
+        DatabaseError stated = DatabaseError.in(tree);
+        return switch (stated == null ? DatabaseError.Cause.EVENT : stated.cause()) {
+            case DATABASE -> new Failure(Kind.UNAVAILABLE, "the database is busy or unavailable", error);
+            case DISCONNECT -> disconnected(error);
+            case TIMEOUT -> new Failure(Kind.TIMEOUT, HANDLER_FAILED, error);
+            case EVENT -> new Failure(Kind.RETRIABLE, HANDLER_FAILED, error);
+        };
     }
 
-    static boolean hasSqlError(Throwable error, String states, Set<Integer> codes) {
-        return chain(error).stream().anyMatch(cause -> cause instanceof SQLException e
-                && (String.valueOf(e.getSQLState()).matches(states) || codes.contains(e.getErrorCode())));
+    static Failure disconnected(Throwable error) {
+        return new Failure(Kind.DISCONNECTED, "the database connection was lost; if that repeats, the handler may "
+                + "outlast idle_in_transaction_session_timeout, wait_timeout or a time limit of its own", error);
     }
 
-    /** Returns the text for a dead letter, which holds the payload anyway. */
+    Duration requestedDelay() {
+        return tree(getCause()).stream().filter(RetryAfterException.class::isInstance)
+                .map(request -> ((RetryAfterException) request).delay).findFirst().orElseThrow();
+    }
+
+    /** Returns the database's error among the causes, or null. */
+    DatabaseError stated() {
+        return DatabaseError.in(tree(getCause()));
+    }
+
+    /** Returns the text for a dead letter. What a database said is reduced to its code, wherever it was copied. */
     String reason() {
-        var text = new StringBuilder(getMessage());
-        for (Throwable cause : chain(getCause())) {
-            if (cause.getMessage() == null) {
-                text.append(": ").append(cause.getClass().getSimpleName());
-            } else if (text.indexOf(cause.getMessage()) < 0) {
-                text.append(": ").append(cause.getClass().getSimpleName()).append(": ").append(cause.getMessage());
+        List<Throwable> tree = tree(getCause());
+        var copies = new ArrayList<String>();
+        for (Throwable cause : tree) {
+            if (quotesDatabase(cause)) {
+                copies.add(Objects.toString(cause.getMessage(), ""));
+            }
+            if (cause instanceof SQLException e) {
+                copies.addAll(new DatabaseError(e).texts());
             }
         }
-        return text.toString();
+        copies.removeIf(String::isEmpty);
+        copies.sort(Comparator.comparing(String::length).reversed());
+        var text = new StringBuilder(getMessage());
+        for (Throwable cause : tree) {
+            String message = quotesDatabase(cause) ? null : cause.getMessage();
+            if (message == null) {
+                text.append(": ").append(cause.getClass().getSimpleName());
+                continue;
+            }
+            for (String copy : copies) {
+                message = message.replace(copy, "a database error");
+            }
+            if (text.indexOf(message) < 0) {
+                text.append(": ").append(cause.getClass().getSimpleName()).append(": ").append(message);
+            }
+        }
+        return text + statedSuffix();
     }
 
     /** Returns the text for the log, which leaves out the causes' messages. */
     String redacted(boolean withFrames) {
         var text = new StringBuilder(getMessage());
         StackTraceElement[] frames = {};
-        for (Throwable cause : chain(getCause())) {
+        for (Throwable cause : tree(getCause())) {
             text.append(": ").append(cause.getClass().getName());
-            if (cause instanceof SQLException e) {
-                text.append(" (SQLSTATE %s, code %d)".formatted(e.getSQLState(), e.getErrorCode()));
-            }
             frames = cause.getStackTrace();
         }
+        text.append(statedSuffix());
         if (withFrames) {
             Stream.of(frames).forEach(frame -> text.append("\n\tat ").append(frame));
         }
         return text.toString();
     }
 
-    /** The limit guards against a cycle of causes. */
-    private static List<Throwable> chain(Throwable error) {
-        return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(20).toList();
+    private String statedSuffix() {
+        DatabaseError stated = stated();
+        return stated == null ? "" : " (" + stated + ")";
+    }
+
+    private static boolean quotesDatabase(Throwable error) {
+        return error instanceof SQLException || (error.getClass().getName().matches(WRAPPERS)
+                && tree(error).stream().anyMatch(SQLException.class::isInstance));
+    }
+
+    /** Returns an error, its causes and what they have suppressed, each once. */
+    private static List<Throwable> tree(Throwable error) {
+        var found = new ArrayList<>(Stream.ofNullable(error).toList());
+        for (int i = 0; i < found.size() && i < MAX_CAUSES; i++) {
+            Stream.concat(Stream.ofNullable(found.get(i).getCause()), Stream.of(found.get(i).getSuppressed()))
+                    .filter(inner -> !found.contains(inner)).forEach(found::add);
+        }
+        return found;
     }
 }

@@ -1,11 +1,11 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.spring.Failure.Kind;
+import io.github.postrider.spring.Parked.Standing;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
-import java.util.Set;
 import javax.sql.DataSource;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -17,6 +17,17 @@ import org.springframework.transaction.TransactionStatus;
 
 /** Applies each event once, by committing its id and its handler's changes in one transaction. */
 final class Inbox {
+    enum Outcome {
+        APPLIED("applied"), IGNORED("ignoring"), DISCARDED("discarded"), DUPLICATE("skipping duplicate"),
+        PARKED("skipping parked");
+
+        final String text;
+
+        Outcome(String text) {
+            this.text = text;
+        }
+    }
+
     private static final Logger log = LoggerFactory.getLogger(Inbox.class);
     private static final Duration TOO_RECENT_TO_BE_PRUNED = Duration.ofMinutes(30);
     private static final Duration CLOCK_SKEW = Duration.ofMinutes(5);
@@ -24,34 +35,65 @@ final class Inbox {
     private static final String ABORTED =
             "the handler rolled back or caught a database error; let such errors propagate";
 
-    private final String group;
+    final Parked parked;
+    private final PostriderProperties properties;
     private final DataSource dataSource;
     private final PlatformTransactionManager transactions;
     private final Handlers handlers;
     private volatile List<Outbox> undescribed;
-    private volatile boolean hasReadHorizon;
     private volatile boolean closed;
 
-    Inbox(String group, DataSource dataSource, PlatformTransactionManager transactions, Handlers handlers,
-            List<Outbox> outboxes) {
-        this.group = group;
+    Inbox(PostriderProperties properties, DataSource dataSource, PlatformTransactionManager transactions,
+            Handlers handlers, List<Outbox> outboxes) {
+        this.properties = properties;
         this.dataSource = dataSource;
         this.transactions = transactions;
         this.handlers = handlers;
         this.undescribed = outboxes;
+        parked = new Parked(properties.group(), properties.onFailure(), this::apart);
     }
 
-    /** Makes one attempt in a transaction of its own. It returns false for a duplicate, and throws only a Failure. */
-    boolean apply(Delivery delivery) {
+    /** Makes one attempt in a transaction of its own. It throws only a Failure. */
+    Outcome apply(Delivery delivery) {
+        if (isIgnored(delivery) && !delivery.replayed) {
+            return Outcome.IGNORED;
+        }
         try {
             describeOutboxes();
-            return inTransaction(delivery);
+            Standing standing = parked.lookUp(delivery);
+            // Only its replay may apply a parked event.
+            return standing.parked() && !delivery.replayed ? Outcome.PARKED : inTransaction(delivery, standing);
         } catch (RuntimeException | Error e) {
             // A handler may have restored its interrupt, which would fail the pool's next connection.
             Thread.interrupted();
             Failure failure = closed ? new Failure(Kind.UNAVAILABLE, STOPPED, e) : Failure.of(e);
             throw hasSurvived(delivery) ? partlyApplied(failure.getCause()) : failure;
         }
+    }
+
+    /** Runs the consumer's own work, whose failure never makes a dead letter, in a transaction of its own. */
+    <T> T apart(Sql.Work<T> work) {
+        TransactionStatus status = begin();
+        try {
+            T result = work.run(sql(current()));
+            transactions.commit(status);
+            return result;
+        } catch (SQLException | RuntimeException e) {
+            if (!status.isCompleted()) {
+                rollBack(status, e);
+            }
+            throw e instanceof Failure failure ? failure : unusable(e);
+        }
+    }
+
+    /** The consumer's own statements quote no row, so their errors keep their text. */
+    private static Failure unusable(Exception error) {
+        String text = error instanceof SQLException ? Delivery.printable(": " + error.getMessage()) : "";
+        return new Failure(Kind.UNAVAILABLE, "cannot use the inbox" + text, error);
+    }
+
+    boolean isIgnored(Delivery delivery) {
+        return !delivery.isDiscard() && delivery.type != null && properties.ignoredTypes().contains(delivery.type);
     }
 
     /** MySQL's catalog would start the snapshot of the first handler that writes an event, so it is read before. */
@@ -75,14 +117,14 @@ final class Inbox {
     }
 
     /** TransactionTemplate is not used, because it can log the handler's exception. */
-    private boolean inTransaction(Delivery delivery) {
+    private Outcome inTransaction(Delivery delivery, Standing standing) {
         TransactionStatus status = begin();
         DatabaseTransaction transaction;
-        boolean isNew;
+        Outcome outcome;
         try {
             transaction = current();
-            isNew = claim(transaction, delivery);
-            if (isNew && !delivery.isDiscard()) {
+            outcome = claim(transaction, delivery, standing);
+            if (outcome == Outcome.APPLIED) {
                 handlers.handle(delivery);
                 requireUnmarked(transaction);
                 // Within the commit, Spring could log a failed flush's message, or replace it with the rollback's.
@@ -104,7 +146,7 @@ final class Inbox {
             log.error("{} is applied, but a callback after its commit failed with {}",
                     delivery, e.getClass().getName());
         }
-        return isNew;
+        return outcome;
     }
 
     /** Keeps the handlers that are still running from committing, because the beans that they use are closing. */
@@ -112,26 +154,68 @@ final class Inbox {
         closed = true;
     }
 
-    /** Inserts the inbox row, and returns false for a duplicate. A discard's row makes the original a duplicate. */
-    boolean claim(DatabaseTransaction transaction, Delivery delivery) {
+    /** Inserts the inbox row, and returns APPLIED if the handler is to run. */
+    Outcome claim(DatabaseTransaction transaction, Delivery delivery, Standing standing) {
+        Sql sql = sql(transaction);
         try {
-            InboxTable table = table(transaction);
-            Instant row = table.insert(delivery.id);
-            if (row == null && hasOwnRow(table, delivery)) {
+            if (delivery.replayed) {
+                parked.unpark(sql, delivery);
+            }
+            if (isIgnored(delivery)) {
+                return Outcome.IGNORED;
+            }
+            if (delivery.isDiscard()) {
+                return discard(sql, delivery);
+            }
+            if (delivery.id == null) {
+                throw new Failure(Kind.NO_ID, "the record has no usable id; set event_id to at most 255 characters");
+            }
+            Instant row = table(sql).insert(delivery.id);
+            if (row == null && isUnfinished(sql, delivery)) {
                 throw partlyApplied(null);
             }
-            if (row == null || delivery.isDiscard()) {
-                return row != null;
+            if (row == null) {
+                return Outcome.DUPLICATE;
             }
-            // Reading the horizon after the insert also catches a prune that has just deleted the row.
-            if (isBeforeHorizon(table, delivery.originTime())) {
-                throw new Failure(Kind.PERMANENT,
-                        "the event is older than the inbox's horizon and may have been applied; check, and discard it");
-            }
+            admit(sql, delivery, standing);
             delivery.inboxRow = row;
-            return true;
+            if (sql.database().isMySqlOrMariaDb()) {
+                parked.mark(sql, delivery);
+            }
+            return Outcome.APPLIED;
         } catch (SQLException e) {
-            throw new Failure(Kind.UNAVAILABLE, "cannot use the inbox (postrider schema print has its tables)", e);
+            throw unusable(e);
+        }
+    }
+
+    /** A discard's row makes a redelivery of the original a duplicate. */
+    private Outcome discard(Sql sql, Delivery delivery) throws SQLException {
+        if (delivery.id != null && !delivery.isRelease()) {
+            table(sql).insert(delivery.id);
+            if (sql.database().isMySqlOrMariaDb()) {
+                parked.unmark(sql, delivery);
+            }
+        }
+        return Outcome.DISCARDED;
+    }
+
+    /** Refuses an event that the inbox takes for new, but that must not run. */
+    private void admit(Sql sql, Delivery delivery, Standing standing) throws SQLException {
+        // An event that was new when it was parked, and still is parked, cannot have been applied and pruned since.
+        boolean knownNew = standing.parked() && delivery.header("postrider_origin_unapplied") != null;
+        // Reading the horizon after the insert also catches a prune that has just deleted the row.
+        delivery.unapplied = knownNew || !isBeforeHorizon(table(sql), delivery.originTime());
+        if (!delivery.unapplied) {
+            throw new Failure(Kind.PERMANENT,
+                    "the event is older than the inbox's horizon and may have been applied; check, and discard it");
+        }
+        if (standing.behind()) {
+            throw new Failure(Kind.BEHIND, "an earlier event of its key is parked");
+        }
+        if (!delivery.originTopic.equals(delivery.record.topic())
+                && !properties.topics().contains(delivery.originTopic)) {
+            throw new Failure(Kind.PERMANENT, "the event is from the topic " + Delivery.printable(delivery.originTopic)
+                    + ", which this member does not read; give consumers with different topics different groups");
         }
     }
 
@@ -145,13 +229,13 @@ final class Inbox {
         }
         transaction.flushChanges();
         try {
-            if (!hasOwnRow(table(transaction), delivery)) {
+            Sql sql = sql(transaction);
+            if (!(sql.database().isMySqlOrMariaDb() ? parked.unmark(sql, delivery) : isUnfinished(sql, delivery))) {
                 throw new Failure(Kind.RETRIABLE, ABORTED);
             }
         } catch (SQLException e) {
-            throw "25P02".equals(e.getSQLState())
-                    ? new Failure(Kind.RETRIABLE, ABORTED, e)
-                    : new Failure(Kind.UNAVAILABLE, "cannot read the inbox", e);
+            // The handler may have outlasted the session, so a lost connection counts as it would in the handler.
+            throw "25P02".equals(e.getSQLState()) ? new Failure(Kind.RETRIABLE, ABORTED, e) : Failure.of(e);
         }
         // A COMMIT without an answer may succeed, and the next attempt must then take the row for a duplicate.
         delivery.inboxRow = null;
@@ -173,19 +257,16 @@ final class Inbox {
             return false;
         }
         try {
-            TransactionStatus status = begin();
-            try {
-                return hasOwnRow(table(current()), delivery);
-            } finally {
-                transactions.rollback(status);
-            }
-        } catch (SQLException | RuntimeException e) {
+            return apart(sql -> isUnfinished(sql, delivery));
+        } catch (Failure e) {
             return false;
         }
     }
 
-    private static boolean hasOwnRow(InboxTable table, Delivery delivery) throws SQLException {
-        return delivery.inboxRow != null && delivery.inboxRow.equals(table.find(delivery.id));
+    /** Reports whether the inbox has a row that an unfinished attempt inserted. */
+    private boolean isUnfinished(Sql sql, Delivery delivery) throws SQLException {
+        return sql.database().isMySqlOrMariaDb() ? parked.isUnfinished(sql, delivery)
+                : delivery.inboxRow != null && delivery.inboxRow.equals(table(sql).find(delivery.id));
     }
 
     private static Failure partlyApplied(Throwable cause) {
@@ -195,24 +276,26 @@ final class Inbox {
     }
 
     private boolean isBeforeHorizon(InboxTable table, Instant origin) throws SQLException {
-        // The first event reads the horizon whatever its age, so that a missing grant shows early.
-        if (hasReadHorizon && origin.isAfter(Instant.now().minus(TOO_RECENT_TO_BE_PRUNED))) {
+        if (origin.isAfter(Instant.now().minus(TOO_RECENT_TO_BE_PRUNED))) {
             return false;
         }
         Instant horizon = table.horizon();
-        hasReadHorizon = true;
         return horizon != null && horizon.isAfter(origin.minus(CLOCK_SKEW));
     }
 
-    private InboxTable table(DatabaseTransaction transaction) {
-        return new InboxTable(transaction.connection(), transaction.database(), group);
+    private InboxTable table(Sql sql) {
+        return new InboxTable(sql, properties.group());
+    }
+
+    private static Sql sql(DatabaseTransaction transaction) {
+        return new Sql(transaction.connection(), transaction.database());
     }
 
     private TransactionStatus begin() {
         try {
             return transactions.getTransaction(TransactionDefinition.withDefaults());
         } catch (RuntimeException e) {
-            throw new Failure(Kind.UNAVAILABLE, "cannot begin a transaction", e);
+            throw new Failure(Kind.UNREACHABLE, "cannot begin a transaction", e);
         }
     }
 
@@ -223,19 +306,19 @@ final class Inbox {
         } catch (TransactionException | IllegalStateException e) {
             throw new Failure(Kind.UNAVAILABLE, "cannot use the inbox: " + e.getMessage());
         } catch (RuntimeException e) {
-            throw new Failure(Kind.UNAVAILABLE, "cannot begin a transaction", e);
+            throw new Failure(Kind.UNREACHABLE, "cannot begin a transaction", e);
         }
     }
 
     private Failure rollBack(TransactionStatus status, Throwable cause) {
+        Failure failure = Failure.of(cause);
         try {
             transactions.rollback(status);
         } catch (RuntimeException e) {
-            // HikariCP also closes a connection after "feature not supported", which no wait would cure.
-            if (!Failure.hasSqlError(cause, "0A000", Set.of())) {
-                return new Failure(Kind.UNAVAILABLE, "the database connection was lost", cause);
+            if (failure.kind == Kind.RETRIABLE || failure.kind == Kind.TIMEOUT) {
+                return Failure.disconnected(failure.getCause());
             }
         }
-        return Failure.of(cause);
+        return failure;
     }
 }

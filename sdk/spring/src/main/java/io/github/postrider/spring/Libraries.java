@@ -9,6 +9,7 @@ final class Libraries {
     static final boolean JACKSON_2 = has("com.fasterxml.jackson.databind.ObjectMapper");
     static final boolean JACKSON_3 = has("tools.jackson.databind.json.JsonMapper");
     static final boolean KAFKA = has("org.springframework.kafka.core.ConsumerFactory");
+    static final boolean MICROMETER = has("io.micrometer.core.instrument.MeterRegistry");
     static final boolean MICROMETER_TRACING = has("io.micrometer.tracing.Tracer");
     static final boolean MYBATIS = has("org.mybatis.spring.SqlSessionHolder");
     static final boolean OPEN_TELEMETRY = has("io.opentelemetry.api.OpenTelemetry");

@@ -1,5 +1,6 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.Partition.Snapshot;
 import io.github.postrider.spring.PostriderConsumer.Deleted;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -17,6 +18,7 @@ import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.consumer.OffsetOutOfRangeException;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.OffsetMetadataTooLarge;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -31,6 +33,8 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     // All partitions together hold about this much, plus one poll's records.
     private static final long PREFETCH_BYTES = 32 << 20;
     private static final long PARTITION_BYTES = 4 << 20;
+    // With the records that wait behind their keys, they may hold this much.
+    private static final long WAITING_BYTES = 64 << 20;
     private static final Duration POLL = Duration.ofMillis(100);
     private static final Duration COMMIT_INTERVAL = Duration.ofMillis(500);
     // A revocation waits this long for running handlers, so that the next owner does not repeat their events.
@@ -41,20 +45,24 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     private final Consumer<byte[], byte[]> consumer;
     private final PostriderProperties properties;
     private final Backlog backlog;
+    private final Parked parked;
     private final Duration maxPollInterval;
     private final java.util.function.Consumer<Deleted> onDeleted;
     private final Map<TopicPartition, OffsetAndMetadata> committed = new HashMap<>();
     private long lastCommit = System.nanoTime();
     private boolean subscribed;
     private boolean closing;
+    private boolean metadataRefused;
+    private volatile Map<TopicPartition, Long> lags = Map.of();
     private volatile String membership = JOINING;
     private volatile boolean connected = true;
 
-    Member(Consumer<byte[], byte[]> consumer, PostriderProperties properties, Backlog backlog,
+    Member(Consumer<byte[], byte[]> consumer, PostriderProperties properties, Backlog backlog, Parked parked,
             Duration maxPollInterval, java.util.function.Consumer<Deleted> onDeleted) {
         this.consumer = consumer;
         this.properties = properties;
         this.backlog = backlog;
+        this.parked = parked;
         this.maxPollInterval = maxPollInterval;
         this.onDeleted = onDeleted;
     }
@@ -62,6 +70,11 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     /** Says why the member has no partitions or cannot fetch, or returns null. Any thread may ask. */
     String error() {
         return connected ? membership : "it cannot reach Kafka";
+    }
+
+    /** Returns how many records of each partition are not finished. Any thread may ask. */
+    Map<TopicPartition, Long> lags() {
+        return lags;
     }
 
     /** Does a round of work, and waits for about a tenth of a second. */
@@ -94,6 +107,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
             log.error("every handler has run for longer than max.poll.interval.ms; leaving the group until one ends");
             consumer.unsubscribe();
             subscribed = false;
+            lags = Map.of();
             membership = "it has left the group, because every handler is stuck";
         }
     }
@@ -101,12 +115,14 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     private void limitPrefetch() {
         Set<TopicPartition> assigned = consumer.assignment();
         Set<TopicPartition> paused = consumer.paused();
-        long share = Math.min(PARTITION_BYTES, PREFETCH_BYTES / Math.max(1, assigned.size()));
+        double count = Math.max(1, assigned.size());
         for (TopicPartition partition : assigned) {
-            long bytes = backlog.bytes(partition);
-            if (bytes > share && !paused.contains(partition)) {
+            var sizes = backlog.sizes(partition);
+            double fill = Math.max(sizes.fresh() / Math.min(PARTITION_BYTES, PREFETCH_BYTES / count),
+                    sizes.unfinished() / (WAITING_BYTES / count));
+            if (fill > 1 && !paused.contains(partition)) {
                 consumer.pause(List.of(partition));
-            } else if (bytes <= share / 2 && paused.contains(partition)) {
+            } else if (fill <= 0.5 && paused.contains(partition)) {
                 consumer.resume(List.of(partition));
             }
         }
@@ -141,29 +157,38 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     }
 
     private void commitInBackground() {
-        Map<TopicPartition, OffsetAndMetadata> offsets = offsets(consumer.assignment());
+        Map<TopicPartition, OffsetAndMetadata> offsets = offsets(consumer.assignment(), true);
+        var measured = new HashMap<TopicPartition, Long>();
+        offsets.forEach((partition, done) -> consumer.currentLag(partition).ifPresent(unfetched -> measured.put(
+                partition, Math.max(0, unfetched + consumer.position(partition, Duration.ZERO) - done.offset()))));
+        lags = measured;
         offsets.entrySet().removeAll(committed.entrySet());
         if (!offsets.isEmpty()) {
             committed.putAll(offsets);
             consumer.commitAsync(offsets, (ignored, failure) -> {
                 if (failure != null) {
                     offsets.keySet().forEach(committed::remove);
+                    metadataRefused |= failure instanceof OffsetMetadataTooLarge;
                     log.debug("cannot commit offsets, retrying: {}", failure.toString());
                 }
             });
         }
     }
 
-    /** Returns where a new owner would start. The console finds a waiting event by this offset. */
-    private Map<TopicPartition, OffsetAndMetadata> offsets(Collection<TopicPartition> partitions) {
+    /** Returns where a new owner would start. A last commit has no report, which must not outlast its owner. */
+    private Map<TopicPartition, OffsetAndMetadata> offsets(Collection<TopicPartition> partitions, boolean reports) {
         var offsets = new HashMap<TopicPartition, OffsetAndMetadata>();
+        Map<TopicPartition, Snapshot> snapshots = backlog.snapshots();
         for (TopicPartition partition : partitions) {
-            Delivery first = backlog.first(partition);
+            Snapshot snapshot = snapshots.get(partition);
+            Delivery first = snapshot == null ? null : snapshot.oldest();
+            String metadata = metadataRefused ? "" : reports && first != null
+                    ? Reports.metadata(properties.deadTopic(), snapshot) : Reports.plain(properties.deadTopic());
             try {
                 // The position is past any marker, so the deletion of a marker is not mistaken for a loss.
-                offsets.put(partition, first != null
-                        ? new OffsetAndMetadata(first.record.offset(), first.record.leaderEpoch(), "")
-                        : new OffsetAndMetadata(consumer.position(partition, Duration.ZERO)));
+                long position = consumer.position(partition, Duration.ZERO);
+                offsets.put(partition, first == null ? new OffsetAndMetadata(position, metadata)
+                        : new OffsetAndMetadata(first.record.offset(), first.record.leaderEpoch(), metadata));
             } catch (KafkaException e) {
                 log.trace("{} has no position yet", partition);
             }
@@ -174,6 +199,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     @Override
     public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
         membership = null;
+        partitions.forEach(partition -> parked.forget(partition.topic()));
         log.info("this member of the group {} reads {}", properties.group(), consumer.assignment());
     }
 
@@ -198,7 +224,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
 
     private void commit(Collection<TopicPartition> partitions) {
         try {
-            var offsets = offsets(partitions);
+            var offsets = offsets(partitions, false);
             if (!offsets.isEmpty()) {
                 consumer.commitSync(offsets, KAFKA_TIMEOUT);
             }

@@ -8,39 +8,68 @@ import org.springframework.util.ConcurrentLruCache;
 
 /** Decides what follows a failed attempt. It does no I/O. */
 final class Policy {
-    private static final Duration FIRST_PAUSE = Duration.ofMillis(100);
-    private static final Duration MAX_PAUSE = Duration.ofSeconds(5);
+    static final Duration FIRST_PAUSE = Duration.ofMillis(100);
+    static final Duration LONGEST_PAUSE = Duration.ofSeconds(30);
+    private static final Duration LONGEST_OUTAGE_PAUSE = Duration.ofSeconds(5);
+    private static final Duration SHORTEST_DELAY = Duration.ofMillis(10);
+    // A longer one would overflow the clock's nanoseconds.
+    private static final Duration LONGEST_DELAY = Duration.ofDays(36_500);
 
+    final boolean holds;
     private final PostriderProperties properties;
     private final LongSupplier nanoTime;
-    // The time counts once for each type, or every record of it would stop its partition again.
+    // The time counts once for each type, or its events could keep a partition's waiting keys at their limit.
     private final ConcurrentLruCache<String, Long> unknownSince;
 
     Policy(PostriderProperties properties, LongSupplier nanoTime) {
         this.properties = properties;
         this.nanoTime = nanoTime;
+        holds = properties.onFailure() == OnFailure.HOLD;
         unknownSince = new ConcurrentLruCache<>(1000, type -> nanoTime.getAsLong());
     }
 
-    boolean givesUp(Delivery delivery, Failure failure) {
-        return properties.onFailure() != OnFailure.HOLD && switch (failure.kind) {
-            case UNAVAILABLE -> false;
-            case RETRIABLE -> delivery.failingFor.compareTo(properties.retryFor()) >= 0;
-            case UNKNOWN_TYPE -> {
-                long since = unknownSince.get(delivery.type);
-                yield Duration.ofNanos(nanoTime.getAsLong() - since).compareTo(properties.unknownTypeFor()) >= 0;
-            }
-            case PERMANENT, UNDECODABLE, NO_ID -> true;
-        };
+    /** Returns the pause before the next attempt, or null to give the event up. */
+    Duration pause(Delivery delivery, Failure failure, Duration took) {
+        Kind kind = failure.kind;
+        // A database that has just gone down looks like an event that ends its connection.
+        boolean firstLoss = kind == Kind.DISCONNECTED && !delivery.disconnected;
+        delivery.disconnected = kind == Kind.DISCONNECTED;
+        if (kind == Kind.RETRY_AFTER) {
+            return min(max(failure.requestedDelay(), SHORTEST_DELAY), LONGEST_DELAY);
+        }
+        if (kind == Kind.UNAVAILABLE || kind == Kind.UNREACHABLE) {
+            return outagePause(delivery);
+        }
+        Duration pause = doubled(++delivery.failures, LONGEST_PAUSE);
+        if (holds) {
+            return pause;
+        }
+        Duration left = properties.retryFor().minus(delivery.failingFor);
+        if (kind == Kind.UNKNOWN_TYPE) {
+            long since = unknownSince.get(delivery.type);
+            left = properties.unknownTypeFor().minusNanos(nanoTime.getAsLong() - since);
+        }
+        if (!kind.isRetried() || (left.compareTo(Duration.ZERO) <= 0 && !firstLoss)) {
+            return null;
+        }
+        pause = min(pause, max(left, FIRST_PAUSE));
+        delivery.failingFor = delivery.failingFor.plus(took).plus(pause);
+        return pause;
     }
 
-    /** Returns the pause before the next attempt, and counts the time unless the event was not at fault. */
-    Duration scheduleRetry(Delivery delivery, Failure failure, Duration took) {
-        Duration doubled = FIRST_PAUSE.multipliedBy(1L << Math.min(delivery.attempts - 1, 10));
-        Duration pause = doubled.compareTo(MAX_PAUSE) < 0 ? doubled : MAX_PAUSE;
-        if (failure.kind == Kind.RETRIABLE) {
-            delivery.failingFor = delivery.failingFor.plus(took).plus(pause);
-        }
-        return pause;
+    static Duration outagePause(Delivery delivery) {
+        return doubled(++delivery.outages, LONGEST_OUTAGE_PAUSE);
+    }
+
+    private static Duration doubled(int times, Duration limit) {
+        return min(FIRST_PAUSE.multipliedBy(1L << Math.min(times - 1, 16)), limit);
+    }
+
+    private static Duration min(Duration one, Duration other) {
+        return one.compareTo(other) < 0 ? one : other;
+    }
+
+    private static Duration max(Duration one, Duration other) {
+        return one.compareTo(other) > 0 ? one : other;
     }
 }

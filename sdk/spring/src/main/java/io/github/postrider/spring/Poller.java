@@ -6,10 +6,14 @@ import io.github.postrider.spring.PostriderConsumer.Deleted;
 import io.github.postrider.spring.PostriderConsumer.Status;
 import java.time.Duration;
 import java.util.Deque;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.ConcurrentLinkedDeque;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Semaphore;
+import java.util.function.Function;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.errors.RetriableException;
@@ -31,7 +35,8 @@ final class Poller {
     private final KafkaSettings kafka;
     private final Inbox inbox;
     private final Backlog backlog;
-    private final DeadLetters deadLetters;
+    private final Metrics metrics;
+    private final Thread copier;
     private final Thread thread = new Thread(this::run, "postrider-poller");
     private final CountDownLatch stopping = new CountDownLatch(1);
     private final Deque<Deleted> deleted = new ConcurrentLinkedDeque<>();
@@ -39,25 +44,39 @@ final class Poller {
     private volatile String error = "it is waiting for Kafka's first answer";
     private volatile boolean topicsExist;
     private long lastTopicCheck;
+    // It is null while the database does not answer.
+    private volatile Map<String, Long> parkedKeys = Map.of();
 
     /** Returns at once, and connects in the background. */
-    Poller(PostriderProperties properties, KafkaSettings kafka, Inbox inbox, Tracing tracing, int concurrency) {
+    Poller(PostriderProperties properties, KafkaSettings kafka, Inbox inbox, Metrics metrics, int concurrency,
+            Function<Backlog, Worker> workerOf) {
         this.properties = properties;
         this.kafka = kafka;
         this.inbox = inbox;
-        backlog = new Backlog(concurrency, System::nanoTime);
-        deadLetters = new DeadLetters(properties, kafka);
-        var worker = new Worker(properties, backlog, inbox, tracing, new Policy(properties, System::nanoTime),
-                deadLetters, () -> topicsExist = false);
+        this.metrics = metrics;
+        var copies = new Semaphore(0);
+        backlog = new Backlog(new Policy(properties, System::nanoTime), concurrency, copies::release, System::nanoTime);
+        copier = daemon("postrider-dead-letters",
+                new Copier(properties, kafka, backlog, copies, stopping, () -> topicsExist = false));
+        Worker worker = workerOf.apply(backlog);
         for (int i = 1; i <= concurrency; i++) {
-            var working = new Thread(worker, "postrider-" + i);
-            // A handler that hangs must not keep the JVM from exiting.
-            working.setDaemon(true);
-            working.start();
+            daemon("postrider-" + i, worker);
+        }
+        if (metrics.isEnabled()) {
+            showMetrics();
+            daemon("postrider-metrics", this::countParkedKeys);
         }
         // A service without a web server lives as long as this thread.
         thread.setDaemon(false);
         thread.start();
+    }
+
+    /** A handler or a database that hangs must not keep the JVM from exiting. */
+    private static Thread daemon(String name, Runnable work) {
+        var daemon = new Thread(work, name);
+        daemon.setDaemon(true);
+        daemon.start();
+        return daemon;
     }
 
     /** Handlers are not interrupted, because one that swallows the interrupt would return as if it had finished. */
@@ -70,14 +89,14 @@ final class Poller {
             inbox.close();
             stopping.countDown();
         }
-        thread.join();
-        deadLetters.close();
+        thread.join(SHUTDOWN_GRACE.toMillis() * 2);
+        copier.join(SHUTDOWN_GRACE.toMillis());
     }
 
     Status status() {
         Member current = member;
-        return new Status(current != null, current != null ? current.error() : error, backlog.waits(),
-                List.copyOf(deleted));
+        return new Status(current != null, current != null ? current.error() : error,
+                Reports.waits(backlog.snapshots()), List.copyOf(deleted));
     }
 
     private void run() {
@@ -85,6 +104,11 @@ final class Poller {
             do {
                 try {
                     consume();
+                } catch (Failure failure) {
+                    if (!failure.redacted(false).equals(error)) {
+                        error = failure.redacted(false);
+                        log.error("the consumer stays out of its group: {}", error);
+                    }
                 } catch (ExecutionException | RuntimeException | Error e) {
                     error = NestedExceptionUtils.getMostSpecificCause(e).toString();
                     if (stopping.getCount() > 0) {
@@ -105,11 +129,19 @@ final class Poller {
         if (refusal != null && refusal.getCause() instanceof RetriableException) {
             throw refusal;
         }
-        try (var joined = new Member(new KafkaConsumer<>(kafka.consumer()), properties, backlog,
-                kafka.maxPollInterval(), this::onDeleted)) {
+        inbox.apart(Grants::check);
+        var client = new KafkaConsumer<byte[], byte[]>(kafka.consumer());
+        Runnable unbind = metrics.bind(client);
+        try (var joined = new Member(client, properties, backlog, inbox.parked, kafka.maxPollInterval(),
+                this::onDeleted)) {
             member = joined;
+            long shown = System.nanoTime();
             while (stopping.getCount() > 0) {
                 joined.step();
+                if (metrics.isEnabled() && System.nanoTime() - shown > SECONDS.toNanos(1)) {
+                    shown = System.nanoTime();
+                    showMetrics();
+                }
                 if (!topicsExist && System.nanoTime() - lastTopicCheck > SECONDS.toNanos(RETRY_SECONDS)) {
                     createTopics();
                 }
@@ -117,6 +149,39 @@ final class Poller {
             joined.finish();
         } finally {
             member = null;
+            unbind.run();
+            showMetrics();
+        }
+    }
+
+    private void showMetrics() {
+        Member current = member;
+        Map<String, Long> parked = parkedKeys;
+        var blocked = new HashMap<String, Long>(current == null || parked == null ? Map.of() : parked);
+        backlog.snapshots().values().stream().flatMap(snapshot -> snapshot.blockers().stream())
+                .filter(blocker -> blocker.waited() >= Reports.OVERDUE_AFTER)
+                .forEach(blocker -> blocked.merge(blocker.delivery().originTopic, 1L, Long::sum));
+        boolean up = current != null && current.error() == null && parked != null;
+        metrics.show(up, current == null ? Map.of() : current.lags(), blocked);
+    }
+
+    /** The polling thread must not wait for the database. */
+    private void countParkedKeys() {
+        try {
+            do {
+                try {
+                    var counts = new HashMap<String, Long>();
+                    if (member != null) {
+                        inbox.apart(sql -> sql.texts("SELECT 1"));
+                        properties.topics().forEach(topic -> counts.put(topic, inbox.parked.countKeys(topic)));
+                    }
+                    parkedKeys = counts;
+                } catch (Failure failure) {
+                    parkedKeys = null;
+                }
+            } while (!stopping.await(RETRY_SECONDS, SECONDS));
+        } catch (InterruptedException e) {
+            log.error("inbox_blocked_keys stands still, because its thread was interrupted");
         }
     }
 

@@ -25,7 +25,7 @@ public final class PostriderConsumer implements SmartLifecycle {
     public record Status(boolean running, String error, List<Wait> waiting, List<Deleted> deleted) {}
 
     /**
-     * A partition whose first record has failed, or has been in its handler for over ten seconds.
+     * An event that holds up its key, because it has failed or has been in its handler for over ten seconds.
      *
      * @param reason a description that never quotes the payload
      */
@@ -42,6 +42,7 @@ public final class PostriderConsumer implements SmartLifecycle {
     private final Handlers handlers;
     private final Tracing tracing;
     private final ApplicationContext context;
+    private Metrics metrics;
     private volatile Poller poller;
     private volatile String whyNotRunning = "it has not been started";
 
@@ -81,9 +82,14 @@ public final class PostriderConsumer implements SmartLifecycle {
         OtherListeners.requireApart(context, properties);
         int concurrency = listenerProperty("concurrency", Integer.class, 1);
         Assert.state(concurrency > 0, "spring.kafka.listener.concurrency must be at least 1");
-        var inbox = new Inbox(properties.group(), dataSource, TransactionManagers.of(dataSource, context), handlers,
+        var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers,
                 context.getBeanProvider(Outbox.class).stream().toList());
-        poller = new Poller(properties, KafkaSettings.of(context, properties.group()), inbox, tracing, concurrency);
+        var kafka = KafkaSettings.of(context, properties.group());
+        if (metrics == null) {
+            metrics = Libraries.MICROMETER ? MicrometerMetrics.of(context, properties.group()) : new Metrics();
+        }
+        poller = new Poller(properties, kafka, inbox, metrics, concurrency,
+                backlog -> new Worker(properties, backlog, inbox, tracing, metrics, context));
     }
 
     /** It throws for an unsupported database. One that is down is not H2. */

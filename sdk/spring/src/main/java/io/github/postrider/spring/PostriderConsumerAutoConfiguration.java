@@ -4,6 +4,7 @@ import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBean;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Import;
 
 /**
  * Provides the {@link PostriderConsumer}. It declares no bean of a Spring Kafka type, because Boot would apply that to
@@ -11,6 +12,7 @@ import org.springframework.context.annotation.Bean;
  */
 @AutoConfiguration(after = PostriderAutoConfiguration.class)
 @ConditionalOnBean(Handlers.class)
+@Import(HealthComponent.class)
 public final class PostriderConsumerAutoConfiguration {
     PostriderConsumerAutoConfiguration() {}
 

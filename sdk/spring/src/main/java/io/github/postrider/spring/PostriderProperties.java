@@ -16,7 +16,7 @@ import org.springframework.util.Assert;
  * @param topics the event topics
  * @param createTopics whether to create missing event topics, with the broker's defaults
  * @param ignoredTypes the event types to pass over. Any other type needs a handler.
- * @param onFailure whether a record that cannot be applied becomes a dead letter or holds its partition
+ * @param onFailure whether a failed event parks its key behind its dead letter, lets it go on, or holds its partition
  * @param retryFor how long to retry a failing handler, not counting database outages
  * @param unknownTypeFor how long a type without a handler waits for a deploy, once for each type and process
  * @param initializeSchema when to create the outbox and inbox tables at the start; "embedded" means on H2
@@ -28,11 +28,11 @@ record PostriderProperties(
         boolean createTopics,
         @DefaultValue Set<String> ignoredTypes,
         @DefaultValue("dead-letter") OnFailure onFailure,
-        @DefaultValue("20s") @DurationUnit(SECONDS) Duration retryFor,
+        @DefaultValue("15m") @DurationUnit(SECONDS) Duration retryFor,
         @DefaultValue("15m") @DurationUnit(SECONDS) Duration unknownTypeFor,
         @DefaultValue("embedded") InitializeSchema initializeSchema) {
 
-    enum OnFailure { DEAD_LETTER, HOLD }
+    enum OnFailure { DEAD_LETTER, SKIP, HOLD }
 
     enum InitializeSchema { EMBEDDED, ALWAYS, NEVER }
 

@@ -2,13 +2,18 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.github.postrider.spring.Inbox.Outcome;
+import io.github.postrider.spring.Parked.Standing;
+import io.github.postrider.spring.PostriderProperties.OnFailure;
 import io.github.postrider.spring.TableEvents.Row;
 import java.sql.SQLException;
 import java.sql.Savepoint;
+import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
 import javax.sql.DataSource;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.springframework.context.ApplicationContext;
@@ -18,12 +23,15 @@ import org.springframework.util.ReflectionUtils;
 /** Passes one row of a test's outbox through the real inbox, and lets a handler's own exception reach the test. */
 record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext context, String group) {
     boolean apply(Row row) {
-        var inbox = new Inbox(group, dataSource, TransactionManagers.of(dataSource, context), handlers, List.of());
         var delivery = new Delivery(recordOf(row), null);
+        // A consumer that holds looks for no parked keys, of which a test has none.
+        var properties = new PostriderProperties(group, Set.of("test"), false, Set.of(), OnFailure.HOLD,
+                Duration.ZERO, Duration.ZERO, null);
+        var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers, List.of());
         try {
             return context.getBean(Tracing.class).continuing(delivery, group, () ->
                     DatabaseTransaction.find(dataSource).isPresent()
-                            ? inSavepoint(inbox, delivery) : inbox.apply(delivery));
+                            ? inSavepoint(inbox, delivery) : inbox.apply(delivery) == Outcome.APPLIED);
         } catch (Failure failure) {
             if (failure.getMessage().equals(Failure.HANDLER_FAILED)) {
                 ReflectionUtils.rethrowRuntimeException(failure.getCause());
@@ -39,7 +47,7 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
         try {
             Savepoint savepoint = transaction.connection().setSavepoint();
             try {
-                if (!inbox.claim(transaction, delivery)) {
+                if (inbox.claim(transaction, delivery, Standing.FREE) != Outcome.APPLIED) {
                     return false;
                 }
                 handlers.handle(delivery);

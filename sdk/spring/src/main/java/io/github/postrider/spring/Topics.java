@@ -11,10 +11,14 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.stream.Collectors;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.CreateTopicsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.OffsetSpec;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.InvalidConfigurationException;
 import org.apache.kafka.common.errors.InvalidReplicationFactorException;
 import org.apache.kafka.common.errors.InvalidRequestException;
@@ -32,6 +36,7 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
             Map.of("cleanup.policy", "delete", "max.message.bytes", "16777216"),
             Map.of("cleanup.policy", "delete", "max.message.bytes", "2097152"),
             Map.of("cleanup.policy", "delete"));
+    private static final Map<String, String> KEPT = Map.of("retention.ms", "-1", "retention.bytes", "-1");
     private static final short REPLICAS = 3;
     private static final int IN_SYNC = 2;
     private static final String MIN_IN_SYNC = "min.insync.replicas";
@@ -42,8 +47,8 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
 
     void createMissing(PostriderProperties properties) throws ExecutionException, InterruptedException {
         // Replaying requires both topics to have the same number of partitions.
-        int count = ensureOwn(properties.deadTopic(), partitions(properties.replayTopic()));
-        ensureOwn(properties.replayTopic(), Optional.of(count));
+        int count = ensureOwn(properties.deadTopic(), partitions(properties.replayTopic()), List.of(KEPT, Map.of()));
+        ensureOwn(properties.replayTopic(), Optional.of(count), List.of(Map.of()));
         for (String topic : properties.topics()) {
             if (properties.createTopics()) {
                 ensure(List.of(new NewTopic(topic, Optional.empty(), Optional.empty())));
@@ -53,18 +58,42 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
         }
     }
 
+    /** Returns null if Kafka does not tell within a few seconds. */
+    ReplayWatch.Progress replayProgress(PostriderProperties properties) {
+        String name = properties.replayTopic();
+        try {
+            var described = admin.describeTopics(List.of(name)).allTopicNames().get(1, TimeUnit.SECONDS).get(name);
+            var latest = described.partitions().stream().collect(
+                    Collectors.toMap(it -> new TopicPartition(name, it.partition()), it -> OffsetSpec.latest()));
+            var ends = admin.listOffsets(latest).all().get(1, TimeUnit.SECONDS);
+            var done = admin.listConsumerGroupOffsets(properties.group()).partitionsToOffsetAndMetadata()
+                    .get(1, TimeUnit.SECONDS);
+            return new ReplayWatch.Progress(ends.values().stream().mapToLong(end -> end.offset()).sum(),
+                    ends.keySet().stream().mapToLong(it -> done.get(it) == null ? 0 : done.get(it).offset()).sum());
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            return null;
+        } catch (ExecutionException | TimeoutException e) {
+            return null;
+        }
+    }
+
     /** Returns the topic's number of partitions. */
-    private int ensureOwn(String name, Optional<Integer> count) throws ExecutionException, InterruptedException {
+    private int ensureOwn(String name, Optional<Integer> count, List<Map<String, String>> retentions)
+            throws ExecutionException, InterruptedException {
         Optional<Integer> found = partitions(name);
         if (found.isPresent()) {
             return found.get();
         }
         var choices = new ArrayList<NewTopic>();
         for (Replication replication : replications(name)) {
-            for (Map<String, String> size : DEAD_LETTER_CONFIGS) {
-                var configs = new HashMap<>(size);
-                configs.putAll(replication.configs());
-                choices.add(new NewTopic(name, count, replication.factor()).configs(configs));
+            for (Map<String, String> retention : retentions) {
+                for (Map<String, String> size : DEAD_LETTER_CONFIGS) {
+                    var configs = new HashMap<>(size);
+                    configs.putAll(retention);
+                    configs.putAll(replication.configs());
+                    choices.add(new NewTopic(name, count, replication.factor()).configs(configs));
+                }
             }
         }
         return ensure(choices);

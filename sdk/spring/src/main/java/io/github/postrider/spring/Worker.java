@@ -1,31 +1,33 @@
 package io.github.postrider.spring;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
+import io.github.postrider.spring.Delivery.Step;
 import io.github.postrider.spring.Failure.Kind;
+import io.github.postrider.spring.Inbox.Outcome;
 import io.github.postrider.spring.PostriderProperties.OnFailure;
-import java.time.Duration;
+import java.util.Objects;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
-import org.springframework.core.NestedExceptionUtils;
+import org.slf4j.event.Level;
+import org.slf4j.spi.LoggingEventBuilder;
+import org.springframework.context.ApplicationEventPublisher;
 
-/** Takes records from the backlog, and applies, retries or dead-letters each. Several threads run one instance. */
-record Worker(PostriderProperties properties, Backlog backlog, Inbox inbox, Tracing tracing, Policy policy,
-        DeadLetters deadLetters, Runnable recheckTopics) implements Runnable {
+/** Takes records from the backlog, runs one step of each, and reports its outcome. Several threads run one instance. */
+record Worker(PostriderProperties properties, Backlog backlog, Inbox inbox, Tracing tracing, Metrics metrics,
+        ApplicationEventPublisher events) implements Runnable {
     private static final Logger log = LoggerFactory.getLogger(Worker.class);
-    private static final Duration AFTER_OWN_FAULT = Duration.ofSeconds(5);
+    private static final Failure OWN_FAULT = new Failure(Kind.UNAVAILABLE, "its failure could not be handled");
 
     @Override
     public void run() {
         for (Delivery delivery = take(); delivery != null; delivery = take()) {
-            Duration pause = AFTER_OWN_FAULT;
+            Failure failure = OWN_FAULT;
             try {
-                pause = attempt(delivery);
+                failure = step(delivery);
             } catch (RuntimeException | Error e) {
                 // The thread must survive even a lack of memory, or its share of the work would silently stop.
-                log.error("{} waits, because its failure could not be handled: {}", delivery, e.getClass().getName());
+                log.error("{} waits, because {}: {}", delivery, OWN_FAULT.getMessage(), e.getClass().getName());
             } finally {
-                backlog.end(delivery, pause);
+                backlog.end(delivery, failure);
             }
         }
     }
@@ -42,67 +44,68 @@ record Worker(PostriderProperties properties, Backlog backlog, Inbox inbox, Trac
         }
     }
 
-    /** Returns the pause before the next attempt, or null if the record is finished. */
-    private Duration attempt(Delivery delivery) {
+    /** Returns null if the record is finished. */
+    private Failure step(Delivery delivery) {
         long began = System.nanoTime();
         try {
-            apply(delivery);
-            return null;
-        } catch (Failure failure) {
-            delivery.lastFailure = failure.redacted(false);
-            log.warn("{} failed, attempt {}, at {}: {}",
-                    delivery, delivery.attempts, delivery.position(), failure.redacted(delivery.attempts == 1));
-            if (properties.onFailure() == OnFailure.HOLD) {
-                logHeld(delivery, failure);
-            }
-            if (policy.givesUp(delivery, failure) && writeDeadLetter(delivery, failure)) {
+            if (delivery.step == Step.PARK) {
+                inbox.parked.park(delivery);
+                announce(delivery, delivery.failure);
                 return null;
             }
-            return policy.scheduleRetry(delivery, failure, Duration.ofNanos(System.nanoTime() - began));
-        }
-    }
-
-    private void apply(Delivery delivery) {
-        if (delivery.isDiscard()) {
-            if (delivery.id != null) {
-                inbox.apply(delivery);
+            boolean traced = delivery.id != null && !delivery.isDiscard() && !inbox.isIgnored(delivery);
+            Outcome outcome = traced ? tracing.continuing(delivery, properties.group(), () -> inbox.apply(delivery))
+                    : inbox.apply(delivery);
+            boolean isNew = outcome == Outcome.APPLIED || outcome == Outcome.IGNORED;
+            metrics.attempted(delivery, isNew ? "ok" : "duplicate", System.nanoTime() - began);
+            about(delivery, outcome == Outcome.IGNORED ? Level.DEBUG : Level.INFO, null)
+                    .log("{} {}", outcome.text, delivery);
+            return null;
+        } catch (Failure failure) {
+            if (failure.kind != Kind.BEHIND) {
+                logFailure(delivery, failure);
             }
-            log.info("discarded {}", delivery);
-        } else if (delivery.type != null && properties.ignoredTypes().contains(delivery.type)) {
-            log.debug("ignoring {}", delivery);
-        } else if (delivery.id == null) {
-            throw new Failure(Kind.NO_ID, "the record has no usable id; set event_id to at most 255 characters");
-        } else if (tracing.continuing(delivery, properties.group(), () -> inbox.apply(delivery))) {
-            log.info("applied {}", delivery);
-        } else {
-            log.info("skipping duplicate {}", delivery);
+            if (failure.kind.isRetried() || properties.onFailure() == OnFailure.HOLD) {
+                metrics.attempted(delivery, "retry", System.nanoTime() - began);
+            }
+            return failure;
         }
     }
 
-    /** A held event has no dead letter to carry the message. It can quote the payload, so the user must ask for it. */
-    private static void logHeld(Delivery delivery, Failure failure) {
-        if (delivery.attempts == 1) {
-            log.warn("{} holds its partition; for the error's message, set this logger to DEBUG", delivery);
-        }
-        log.debug("{}: {}", delivery, failure.reason());
-    }
-
-    /** Returns whether Kafka has acknowledged the dead letter. One that is still in flight is not sent again. */
-    private boolean writeDeadLetter(Delivery delivery, Failure failure) {
+    private void announce(Delivery delivery, Failure failure) {
+        metrics.gaveUp(delivery, failure.kind.deadLetterClass);
+        about(delivery, Level.ERROR, failure.redacted(false))
+                .log("{} is a dead letter in {} ({})", delivery, properties.deadTopic(), failure.kind.deadLetterClass);
+        Throwable error = Objects.requireNonNullElse(failure.getCause(), failure);
         try {
-            if (delivery.deadLetter == null || delivery.deadLetter.isCompletedExceptionally()) {
-                delivery.deadLetter = deadLetters.send(delivery, failure);
-            }
-            delivery.deadLetter.copy().orTimeout(DeadLetters.WAIT_MILLIS, MILLISECONDS).join();
-        } catch (RuntimeException e) {
-            String refusal = NestedExceptionUtils.getMostSpecificCause(e).toString();
-            delivery.lastFailure = properties.deadTopic() + " did not take it: " + refusal;
-            log.error("cannot write {} to {}, so its partition waits: {}; check the topic's ACLs and size limit",
-                    delivery, properties.deadTopic(), refusal);
-            recheckTopics.run();
-            return false;
+            events.publishEvent(new DeadLetterEvent(delivery.id, delivery.type, delivery.record, error));
+        } catch (RuntimeException | Error e) {
+            about(delivery, Level.ERROR, e.getClass().getName())
+                    .log("a listener for the dead letter of {} failed with {}", delivery, e.getClass().getName());
         }
-        log.error("{} is a dead letter in {} ({})", delivery, properties.deadTopic(), failure.kind.deadLetterClass);
-        return true;
+    }
+
+    private void logFailure(Delivery delivery, Failure failure) {
+        String cause = failure.redacted(false);
+        boolean isNew = !cause.equals(delivery.lastFailure);
+        delivery.lastFailure = cause;
+        if (failure.kind == Kind.RETRY_AFTER) {
+            about(delivery, isNew ? Level.INFO : Level.DEBUG, null).log("{} waits at its handler's request", delivery);
+            return;
+        }
+        about(delivery, Level.WARN, cause).log("{} failed, attempt {}, at {}: {}",
+                delivery, delivery.attempts, delivery.position(), failure.redacted(isNew));
+        if (properties.onFailure() == OnFailure.HOLD && delivery.attempts == 1) {
+            about(delivery, Level.WARN, cause)
+                    .log("{} holds its partition; for the error's message, set this logger to DEBUG", delivery);
+        }
+        // Until there is a dead letter, only this has the message. It can quote the payload, so the user must ask.
+        if (log.isDebugEnabled()) {
+            about(delivery, Level.DEBUG, cause).log("{}: {}", delivery, Delivery.printable(failure.reason()));
+        }
+    }
+
+    private LoggingEventBuilder about(Delivery delivery, Level level, String error) {
+        return delivery.withFields(log.atLevel(level), properties.group(), error);
     }
 }

@@ -1,10 +1,11 @@
 package io.github.postrider.spring;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.postrider.spring.Delivery.Step;
 import io.github.postrider.spring.Failure.Kind;
 import io.github.postrider.spring.PostriderConsumer.Wait;
-import io.github.postrider.spring.PostriderProperties.InitializeSchema;
 import io.github.postrider.spring.PostriderProperties.OnFailure;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -13,6 +14,7 @@ import java.util.List;
 import java.util.Random;
 import java.util.Set;
 import java.util.stream.LongStream;
+import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.common.TopicPartition;
 import org.junit.jupiter.api.Test;
@@ -22,7 +24,7 @@ class BacklogTest {
     private static final Duration SECOND = Duration.ofSeconds(1);
 
     private long now = Long.MAX_VALUE - 5; // The clock's origin is arbitrary, so it may overflow.
-    private final Backlog backlog = new Backlog(2, () -> now);
+    private final Backlog backlog = new Backlog(policy(OnFailure.DEAD_LETTER), 2, () -> {}, () -> now);
 
     @Test
     void eachPartitionIsHandledInOrderAndOneRecordAtATime() {
@@ -41,7 +43,7 @@ class BacklogTest {
             } else if (!atWork.isEmpty()) {
                 Delivery ended = atWork.remove(random.nextInt(atWork.size()));
                 boolean fails = random.nextInt(4) == 0;
-                backlog.end(ended, fails ? SECOND : null);
+                backlog.end(ended, fails ? after(SECOND) : null);
                 if (!fails) {
                     finished.get(ended.partition.partition()).add(ended.record.offset());
                 }
@@ -49,7 +51,7 @@ class BacklogTest {
             pass(Duration.ofMillis(200));
         }
         assertThat(finished.values()).containsOnly(LongStream.range(0, 50).boxed().toList());
-        assertThat(backlog.bytes(new TopicPartition("events", 0))).isZero();
+        assertThat(backlog.sizes(new TopicPartition("events", 0)).unfinished()).isZero();
     }
 
     @Test
@@ -58,12 +60,13 @@ class BacklogTest {
         backlog.add(records(1, 1));
         Delivery failing = backlog.begin();
         failing.lastFailure = "the handler failed";
-        backlog.end(failing, SECOND);
+        backlog.end(failing, after(SECOND));
         backlog.end(backlog.begin(), null);
 
         assertThat(backlog.begin()).isNull();
-        assertThat(backlog.first(failing.partition)).isSameAs(failing);
-        assertThat(backlog.waits()).containsExactly(new Wait("events", 0, 0, null, 1, "the handler failed"));
+        assertThat(backlog.snapshots().get(failing.partition).oldest()).isSameAs(failing);
+        assertThat(Reports.waits(backlog.snapshots()))
+                .containsExactly(new Wait("events", 0, 0, null, 1, "the handler failed"));
         pass(SECOND);
         assertThat(backlog.begin()).isSameAs(failing);
     }
@@ -71,10 +74,11 @@ class BacklogTest {
     @Test
     void slowRetryRestsButFirstAttemptsDoNot() {
         backlog.add(records(0, 1));
-        backlog.end(backlog.begin(), Duration.ZERO);
+        backlog.end(backlog.begin(), after(Duration.ZERO));
+        pass(SECOND);
         Delivery slow = backlog.begin();
         pass(Duration.ofSeconds(8));
-        backlog.end(slow, Duration.ZERO);
+        backlog.end(slow, after(Duration.ZERO));
 
         backlog.add(records(1, 1));
         assertThat(backlog.begin().partition.partition()).isOne();
@@ -104,7 +108,7 @@ class BacklogTest {
         backlog.leave(Set.of(first.partition), Duration.ZERO);
         backlog.end(first, null);
         assertThat(backlog.begin()).isNull();
-        assertThat(backlog.first(first.partition).record.offset()).isOne();
+        assertThat(backlog.snapshots().get(first.partition).oldest().record.offset()).isOne();
     }
 
     @Test
@@ -113,46 +117,98 @@ class BacklogTest {
         backlog.add(records(1, 1));
         backlog.begin();
         pass(Duration.ofSeconds(10));
-        assertThat(backlog.waits()).isEmpty();
+        assertThat(Reports.waits(backlog.snapshots())).isEmpty();
         assertThat(backlog.stuckFor()).isZero();
 
         backlog.begin();
         pass(SECOND);
         assertThat(backlog.stuckFor()).isEqualTo(SECOND);
-        assertThat(backlog.waits()).extracting(Wait::reason).containsExactly("its handler has run for 11 s");
+        assertThat(Reports.waits(backlog.snapshots())).extracting(Wait::reason)
+                .containsExactly("its handler has run for 11 s");
         assertThat(backlog.stop(Duration.ZERO)).hasSize(2);
         assertThat(backlog.take()).isNull();
     }
 
     @Test
-    void failingHandlerGetsTwentySecondsAndOutagesDoNotCount() {
+    void otherKeysStepAroundWaitingOnesUpToTheLimit() {
+        for (int key = 0; key < Partition.MAX_WAITING_KEYS; key++) {
+            String bad = "bad" + key;
+            backlog.add(List.of(keyed(3 * key, bad), keyed(3 * key + 1, bad), keyed(3 * key + 2, "ok")));
+            backlog.end(backlog.begin(), after(SECOND));
+            Delivery next = backlog.begin();
+            if (key < Partition.MAX_WAITING_KEYS - 1) {
+                assertThat(next.record.offset()).isEqualTo(3L * key + 2);
+                backlog.end(next, null);
+            } else {
+                assertThat(next).isNull();
+            }
+        }
+        assertThat(backlog.snapshots().values()).allMatch(snapshot -> snapshot.oldest().record.offset() == 0);
+        pass(Duration.ofMinutes(1));
+        assertThat(Reports.metadata("group.dead", backlog.snapshots().get(new TopicPartition("events", 0))))
+                .contains("\"keys\":100", "retry-after").hasSizeLessThanOrEqualTo(Reports.METADATA_BYTES);
+    }
+
+    @Test
+    void keyGoesOnOnlyAfterTheCopyAndTheRow() {
+        backlog.add(List.of(keyed(0, "a"), keyed(1, "a")));
+        Delivery bad = backlog.begin();
+        backlog.end(bad, failure(Kind.PERMANENT));
+        assertThat(backlog.takeCopies()).containsExactly(bad);
+        assertThat(backlog.takeCopies()).isEmpty();
+        assertThat(backlog.begin()).isNull();
+
+        backlog.resume(bad, Step.PARK, Duration.ZERO);
+        backlog.end(backlog.begin(), failure(Kind.UNAVAILABLE));
+        pass(SECOND);
+        assertThat(backlog.begin()).isSameAs(bad);
+        assertThat(bad.attempts).isOne();
+        backlog.end(bad, null);
+        assertThat(backlog.begin().record.offset()).isOne();
+    }
+
+    @Test
+    void outageIsTriedWithOneRecordOfAPartition() {
+        backlog.add(List.of(keyed(0, "a"), keyed(1, "b")));
+        backlog.end(backlog.begin(), failure(Kind.UNREACHABLE));
+        assertThat(backlog.begin()).isNull();
+    }
+
+    @Test
+    void failingHandlerGetsFifteenMinutesAndOutagesDoNotCount() {
         Policy policy = policy(OnFailure.DEAD_LETTER);
         Delivery event = Service.delivery("e1", "Created", "{}");
-        for (event.attempts = 1; event.attempts < 100; event.attempts++) {
-            assertThat(policy.givesUp(event, failure(Kind.UNAVAILABLE))).isFalse();
-            policy.scheduleRetry(event, failure(Kind.UNAVAILABLE), SECOND);
+        for (int i = 0; i < 1000; i++) {
+            assertThat(policy.pause(event, failure(Kind.UNAVAILABLE), SECOND)).isLessThan(Duration.ofSeconds(6));
+            assertThat(policy.pause(event, after(SECOND), SECOND)).isEqualTo(SECOND);
         }
-        Duration waited = Duration.ZERO;
-        while (!policy.givesUp(event, failure(Kind.RETRIABLE))) {
-            waited = waited.plus(policy.scheduleRetry(event, failure(Kind.RETRIABLE), Duration.ZERO));
-        }
-        assertThat(waited).hasSeconds(20);
-        assertThat(Kind.values()).noneMatch(kind -> policy(OnFailure.HOLD).givesUp(event, failure(kind)));
+        assertThat(Stream.generate(() -> policy.pause(event, failure(Kind.RETRIABLE), Duration.ZERO))
+                .takeWhile(pause -> pause != null).reduce(Duration::plus)).contains(Duration.ofMinutes(15));
+        assertThat(policy.pause(event, failure(Kind.DISCONNECTED), SECOND)).isNotNull();
+        assertThat(policy.pause(event, failure(Kind.DISCONNECTED), SECOND)).isNull();
+        assertThat(policy(OnFailure.HOLD).pause(event, failure(Kind.PERMANENT), SECOND)).isNotNull();
     }
 
     @Test
     void unknownTypeWaitsOnceForEachType() {
         Policy policy = policy(OnFailure.DEAD_LETTER);
         Failure unknown = failure(Kind.UNKNOWN_TYPE);
-        assertThat(policy.givesUp(Service.delivery("e1", "New", "{}"), unknown)).isFalse();
+        assertThat(policy.pause(Service.delivery("e1", "New", "{}"), unknown, SECOND)).isNotNull();
         pass(Duration.ofMinutes(15));
-        assertThat(policy.givesUp(Service.delivery("e2", "New", "{}"), unknown)).isTrue();
-        assertThat(policy.givesUp(Service.delivery("e3", "Newer", "{}"), unknown)).isFalse();
+        assertThat(policy.pause(Service.delivery("e2", "New", "{}"), unknown, SECOND)).isNull();
+        assertThat(policy.pause(Service.delivery("e3", "Newer", "{}"), unknown, SECOND)).isNotNull();
     }
 
     private Policy policy(OnFailure onFailure) {
-        return new Policy(new PostriderProperties("group", Set.of("events"), false, Set.of(), onFailure,
-                Duration.ofSeconds(20), Duration.ofMinutes(15), InitializeSchema.NEVER), () -> now);
+        return new Policy(Service.properties(onFailure), () -> now);
+    }
+
+    private static Failure after(Duration delay) {
+        return Failure.of(new RetryAfterException(delay));
+    }
+
+    private static Delivery keyed(long offset, String key) {
+        return new Delivery(new ConsumerRecord<>("events", 0, offset, key.getBytes(UTF_8), new byte[0]), "");
     }
 
     private static Failure failure(Kind kind) {

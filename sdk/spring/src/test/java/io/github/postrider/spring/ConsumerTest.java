@@ -4,15 +4,17 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.postrider.spring.PostriderConsumer.Deleted;
+import io.github.postrider.spring.PostriderProperties.OnFailure;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
+import io.micrometer.core.instrument.MeterRegistry;
+import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
 import java.io.IOException;
 import java.net.ServerSocket;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
@@ -35,6 +37,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.test.system.CapturedOutput;
 import org.springframework.boot.test.system.OutputCaptureExtension;
+import org.springframework.context.event.EventListener;
 import org.springframework.kafka.annotation.KafkaListener;
 
 /** The consumer on a real broker. The contract suite in relay/internal/tests/services has the cases with replicas. */
@@ -46,6 +49,16 @@ class ConsumerTest {
         @KafkaListener(topics = "${postrider.topics}", autoStartup = "true")
         void on(String value) {
             received.add(value);
+        }
+    }
+
+    static class DeadLetterListener {
+        final List<DeadLetterEvent> received = new CopyOnWriteArrayList<>();
+
+        @EventListener
+        void on(DeadLetterEvent event) {
+            received.add(event);
+            throw new IllegalStateException("hush");
         }
     }
 
@@ -79,14 +92,42 @@ class ConsumerTest {
 
     @Test
     void consumersBrokersServeTheTopicsAndDeadLettersBesideTheServicesListener(CapturedOutput log) throws Exception {
-        send(0, "hush", "good");
+        send(0, "good", "hush");
         start(List.of(OwnListener.class), "spring.kafka.bootstrap-servers=" + closedPort(),
                 "spring.kafka.consumer.bootstrap-servers=" + brokers, "spring.kafka.client-id=shop",
                 "spring.kafka.consumer.group-id=" + topic + "-own", "spring.kafka.consumer.auto-offset-reset=earliest");
 
         await(() -> applied.equals(List.of("good")) && service.bean(OwnListener.class).received.size() == 2);
+        await(() -> committed(0) == 3);
         assertThat(log).contains("is a dead letter").doesNotContain("hush");
         assertThat(consumer.status()).isEqualTo(new PostriderConsumer.Status(true, null, List.of(), List.of()));
+    }
+
+    @Test
+    void deadLettersReachTheListenerAndTheMetrics(CapturedOutput log) {
+        send(0, "hush", "later");
+        start(List.of(DeadLetterListener.class, SimpleMeterRegistry.class));
+        var meters = service.bean(MeterRegistry.class);
+        await(() -> meters.find("inbox.blocked.keys").gauges().stream().anyMatch(keys -> keys.value() == 1));
+        await(() -> committed(0) == 3 && meters.get("inbox.up").gauge().value() == 1);
+
+        assertThat(applied).isEmpty();
+        assertThat(service.bean(DeadLetterListener.class).received).extracting(it -> it.error().getMessage())
+                .containsExactly("hush", "an earlier event of its key is parked");
+        assertThat(log).doesNotContain("hush");
+        assertThat(meters.get("inbox.dead.letter").tag("class", "behind").counter().count()).isOne();
+        assertThat(meters.getMeters()).anyMatch(meter -> meter.getId().getName().startsWith("kafka.consumer"));
+        consumer.stop();
+        assertThat(meters.get("inbox.up").gauge().value()).isZero();
+        assertThat(meters.find("inbox.consumer.lag").gauges()).isEmpty();
+    }
+
+    @Test
+    void skipLetsTheKeyGoOn() {
+        send(0, "hush", "later");
+        start(List.of(), "postrider.on-failure=skip");
+        await(() -> applied.contains("later"));
+        assertThat(service.committed("SELECT record_key FROM inbox_parked")).containsExactly("key");
     }
 
     @ParameterizedTest
@@ -166,9 +207,9 @@ class ConsumerTest {
     void memberWithoutAConnectionSaysSo() throws Exception {
         var client = new KafkaConsumer<>(Map.<String, Object>of("bootstrap.servers", closedPort(), "group.id", topic),
                 new ByteArrayDeserializer(), new ByteArrayDeserializer());
-        var properties = new PostriderProperties(
-                topic, Set.of(topic), false, Set.of(), null, Duration.ZERO, Duration.ZERO, null);
-        try (var member = new Member(client, properties, new Backlog(1, System::nanoTime), Duration.ZERO, gap -> {})) {
+        var properties = Service.properties(OnFailure.DEAD_LETTER);
+        var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
+        try (var member = new Member(client, properties, backlog, null, Duration.ZERO, gap -> {})) {
             await(() -> {
                 member.step();
                 return "it cannot reach Kafka".equals(member.error());

@@ -7,6 +7,8 @@ import static org.assertj.core.api.Assertions.catchThrowableOfType;
 import static org.awaitility.Awaitility.await;
 
 import io.github.postrider.spring.Failure.Kind;
+import io.github.postrider.spring.Inbox.Outcome;
+import io.github.postrider.spring.PostriderProperties.OnFailure;
 import io.github.postrider.spring.Service.Stack;
 import java.time.Duration;
 import java.time.Instant;
@@ -16,6 +18,7 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -56,22 +59,22 @@ class InboxTest {
             effect("kept");
             service.context().publishEvent(new BeforeCommit(() -> service.outbox().write("A", "1", "Next", Map.of())));
         })).isTrue();
-        assertThat(inbox.apply(Service.delivery("e1", "Scripted", "{}"))).isFalse();
+        assertThat(applies(Service.delivery("e1", "Scripted", "{}"))).isFalse();
         assertThat(effects()).containsExactly("kept");
         assertThat(service.eventTypes()).containsExactly("Next");
     }
 
     @ParameterizedTest
     @MethodSource(STACKS)
-    void uniqueAndForeignKeysAreRetriedButNotBadValues(Stack stack) {
+    void constraintsAndBadValuesAreRetriedAndNeverQuoted(Stack stack) {
         use(stack);
-        Map.of("INSERT INTO effects (name) VALUES ('a'), ('a')", Kind.RETRIABLE,
-                "INSERT INTO effects VALUES ('a', 'late parent')", Kind.RETRIABLE,
-                "INSERT INTO accounts VALUES ('a', 'active', -1)", Kind.PERMANENT,
-                "INSERT INTO accounts VALUES ('a', NULL, 0)", Kind.PERMANENT,
-                "INSERT INTO accounts VALUES ('a', 'a state that is too long', 0)", Kind.PERMANENT)
-                .forEach((sql, kind) ->
-                        assertThat(failure(() -> service.jdbc().update(sql)).kind).as(sql).isEqualTo(kind));
+        for (String sql : List.of("INSERT INTO effects (name) VALUES ('hush'), ('hush')",
+                "INSERT INTO effects VALUES ('a', 'hush')", "INSERT INTO accounts VALUES ('hush', 'active', -1)",
+                "INSERT INTO accounts VALUES ('hush', NULL, 0)", "INSERT INTO accounts VALUES ('a', 'b', 'hush')")) {
+            Failure failure = failure(() -> service.jdbc().update(sql));
+            assertThat(failure.kind).as(sql).isEqualTo(Kind.RETRIABLE);
+            assertThat(failure.reason()).doesNotContain("hush").containsPattern("SQLSTATE 2|MySQL \\d");
+        }
         String raise = stack.database() == Database.POSTGRES
                 ? "DO 'BEGIN RAISE ''no''; END'" : "SIGNAL SQLSTATE '45000'";
         assertThat(failure(() -> service.jdbc().execute(raise)).kind).isEqualTo(Kind.RETRIABLE);
@@ -82,8 +85,8 @@ class InboxTest {
     void changeThatFailsOnlyInTheLastFlushIsClassified(Stack stack) {
         use(stack);
         Failure failure = failure(() -> service.bean(Accounts.class).save(new Account("hush")).points = -1);
-        assertThat(failure.kind).isEqualTo(Kind.PERMANENT);
-        assertThat(failure.redacted(true)).doesNotContain("hush");
+        assertThat(failure.kind).isEqualTo(Kind.RETRIABLE);
+        assertThat(failure.redacted(true) + failure.reason()).doesNotContain("hush");
         assertNothingSaved();
 
         assertThat(apply(() -> service.bean(Accounts.class).save(new Account("PostPersist")))).isTrue();
@@ -144,14 +147,14 @@ class InboxTest {
                 effect("second");
                 return;
             }
-            other.add(CompletableFuture.supplyAsync(() -> inbox.apply(Service.delivery("e1", "Scripted", "{}"))));
+            other.add(CompletableFuture.supplyAsync(() -> applies(Service.delivery("e1", "Scripted", "{}"))));
             service.jdbc().execute("ROLLBACK");
             await().pollInterval(Duration.ofMillis(10)).until(other.get(0)::isDone);
             effect("first");
         });
         assertThat(failure.kind).isEqualTo(Kind.RETRIABLE);
         assertThat(other.get(0).join()).isTrue();
-        assertThat(inbox.apply(event)).isFalse();
+        assertThat(applies(event)).isFalse();
         assertThat(effects()).containsExactly("second");
     }
 
@@ -167,6 +170,10 @@ class InboxTest {
         assertThat(failure.reason()).contains("partly applied", "delete its row", "timeout");
         // A held event stays held, until the operator has deleted the row.
         assertThat(failure(() -> {}).getMessage()).contains("partly applied");
+        // So does one whose process has died, and so has forgotten the attempt.
+        use(service.outbox());
+        assertThat(catchThrowable(() -> applies(Service.delivery("e1", "Scripted", "{}"))))
+                .hasMessageContaining("partly applied");
 
         service.database().jdbc().update("DELETE FROM inbox_events");
         assertThat(apply(() -> {
@@ -183,7 +190,7 @@ class InboxTest {
         assertThat(apply(() -> {})).isTrue();
         service.jdbc().execute("ALTER TABLE inbox_events ADD COLUMN added SERIAL");
         try {
-            assertThat(inbox.apply(Service.delivery("e2", "Scripted", "{}"))).isTrue();
+            assertThat(applies(Service.delivery("e2", "Scripted", "{}"))).isTrue();
         } finally {
             service.jdbc().execute("ALTER TABLE inbox_events DROP COLUMN added");
         }
@@ -210,11 +217,11 @@ class InboxTest {
 
     @ParameterizedTest
     @MethodSource("postgresStacks")
-    void lostConnectionIsNotTheEventsFault(Stack stack) {
+    void lostConnectionIsRecognizedEvenIfTheHandlerSwallowsIt(Stack stack) {
         use(stack);
         Runnable kill = () -> service.jdbc().execute("SELECT pg_terminate_backend(pg_backend_pid())");
-        assertThat(failure(kill).kind).isEqualTo(Kind.UNAVAILABLE);
-        assertThat(failure(() -> catchThrowable(kill::run)).kind).isEqualTo(Kind.UNAVAILABLE);
+        assertThat(failure(kill).kind).isEqualTo(Kind.DISCONNECTED);
+        assertThat(failure(() -> catchThrowable(kill::run)).kind).isEqualTo(Kind.DISCONNECTED);
         assertThat(apply(() -> effect("kept"))).isTrue();
     }
 
@@ -261,8 +268,40 @@ class InboxTest {
             assertThat(failure.kind).as(payload).isEqualTo(Kind.UNDECODABLE);
             assertThat(failure.redacted(true)).doesNotContain("hush");
         }
-        assertThat(inbox.apply(Service.delivery("e1", "Earned", good))).isTrue();
+        assertThat(applies(Service.delivery("e1", "Earned", good))).isTrue();
         assertThat(service.committed("SELECT points FROM accounts")).containsExactly("1");
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void parkedEventHoldsItsKeyUntilItsReplay(Stack stack) {
+        use(stack);
+        service.bean(Service.Script.class).action = it -> effect(it.id());
+        assertThat(applies(keyed("events", "e0", "a", 0))).isTrue();
+        inbox.parked.park(keyed("events", "e1", "a", 1));
+
+        assertThat(inbox.apply(keyed("events", "e0", "a", 0))).isEqualTo(Outcome.DUPLICATE);
+        assertThat(inbox.apply(keyed("events", "e1", "a", 1))).isEqualTo(Outcome.PARKED);
+        assertThat(applies(keyed("events", "other", "b", 2))).isTrue();
+        for (Delivery later : List.of(keyed("events", "e2", "a", 3), keyed("group.replay", "e2", "a", 3))) {
+            assertThat(catchThrowableOfType(Failure.class, () -> inbox.apply(later)).kind).isEqualTo(Kind.BEHIND);
+            inbox.parked.park(later);
+        }
+
+        assertThat(applies(keyed("group.replay", "e1", "a", 1))).isTrue();
+        assertThat(applies(keyed("group.replay", "e2", "a", 3))).isTrue();
+        // An older member leaves the row of an event that it has applied.
+        inbox.parked.park(keyed("events", "e2", "a", 3));
+        assertThat(applies(keyed("events", "e3", "a", 4))).isTrue();
+        assertThat(service.committed("SELECT event_id FROM inbox_parked")).isEmpty();
+        assertThat(effects()).containsExactlyInAnyOrder("e0", "other", "e1", "e2", "e3");
+    }
+
+    private static Delivery keyed(String topic, String id, String key, int offset) {
+        var record = new ConsumerRecord<>(topic, 0, offset, key.getBytes(UTF_8), "{}".getBytes(UTF_8));
+        Map.of("event_id", id, "event_type", "Scripted", "postrider_dead_topic", "events")
+                .forEach((name, value) -> record.headers().add(name, value.getBytes(UTF_8)));
+        return new Delivery(record, "group.replay");
     }
 
     private void use(Stack stack) {
@@ -273,12 +312,17 @@ class InboxTest {
     private void use(Outbox outbox) {
         DataSource dataSource = service.bean(DataSource.class);
         var manager = TransactionManagers.of(dataSource, service.context());
-        inbox = new Inbox("group", dataSource, manager, service.bean(Handlers.class), List.of(outbox));
+        inbox = new Inbox(Service.properties(OnFailure.DEAD_LETTER), dataSource, manager, service.bean(Handlers.class),
+                List.of(outbox));
+    }
+
+    private boolean applies(Delivery delivery) {
+        return inbox.apply(delivery) == Outcome.APPLIED;
     }
 
     private boolean apply(Runnable handler) {
         service.bean(Service.Script.class).action = ignored -> handler.run();
-        return inbox.apply(event);
+        return applies(event);
     }
 
     private Failure failure(Runnable handler) {

@@ -2,11 +2,14 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.github.postrider.spring.PostriderProperties.OnFailure;
 import io.github.postrider.spring.Servers.Scratch;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
@@ -63,7 +66,7 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
         Service service = SHARED.computeIfAbsent(stack, key -> start(stack,
                 List.of(stack.jpa() ? Shop.class : Listeners.class, Script.class),
                 "spring.kafka.listener.auto-startup=false"));
-        service.inTransaction(() -> Stream.of("outbox_events", "inbox_events", "effects", "accounts")
+        service.inTransaction(() -> Stream.of("outbox_events", "inbox_events", "inbox_parked", "effects", "accounts")
                 .forEach(table -> service.jdbc().update("DELETE FROM " + table)));
         return service;
     }
@@ -95,6 +98,11 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
             builder.sources(Plain.class).properties(WITHOUT_JPA, "spring.data.jpa.repositories.enabled=false");
         }
         return builder.properties(properties.toArray(String[]::new)).run();
+    }
+
+    static PostriderProperties properties(OnFailure onFailure) {
+        return new PostriderProperties("group", Set.of("events"), false, Set.of(), onFailure,
+                Duration.ofMinutes(15), Duration.ofMinutes(15), null);
     }
 
     static Delivery delivery(String id, String type, String payload) {

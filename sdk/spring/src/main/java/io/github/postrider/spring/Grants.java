@@ -1,0 +1,43 @@
+package io.github.postrider.spring;
+
+import io.github.postrider.spring.Failure.Kind;
+import java.sql.SQLException;
+
+/** Checks that the consumer can use its tables, with statements that change nothing. */
+final class Grants {
+    private static final String INSERT = "INSERT INTO %1$s SELECT * FROM %1$s p WHERE 1 = 0";
+
+    private Grants() {}
+
+    static Void check(Sql sql) throws SQLException {
+        boolean mysql = sql.database().isMySqlOrMariaDb();
+        String user = sql.texts(mysql ? "SELECT current_user()" : "SELECT quote_ident(current_user)").get(0);
+        user = mysql ? "`" + user.replace("`", "``").replaceFirst("@(?!.*@)", "`@`") + "`" : user;
+        check(sql, user, "inbox_events", "SELECT, INSERT", INSERT);
+        check(sql, user, "inbox_horizon", "SELECT", "SELECT horizon FROM %s WHERE 1 = 0");
+        check(sql, user, "inbox_parked", "SELECT, INSERT, DELETE" + (mysql ? ", UPDATE" : ""),
+                INSERT + (mysql ? " ON DUPLICATE KEY UPDATE inbox_parked.topic = ''" : ""),
+                "DELETE FROM %s WHERE 1 = 0");
+        return null;
+    }
+
+    private static void check(Sql sql, String user, String table, String privileges, String... statements)
+            throws SQLException {
+        for (String statement : statements) {
+            try (var prepared = sql.prepare(statement.formatted(table))) {
+                prepared.execute();
+            } catch (SQLException e) {
+                var error = new DatabaseError(e);
+                if (error.code().matches("SQLSTATE 42P01|MySQL 1146")) {
+                    throw new Failure(Kind.UNAVAILABLE,
+                            "the table " + table + " is missing; run postrider schema apply --only inbox");
+                }
+                if (error.lacksGrant()) {
+                    throw new Failure(Kind.UNAVAILABLE,
+                            "a privilege is missing; run GRANT " + privileges + " ON " + table + " TO " + user);
+                }
+                throw e;
+            }
+        }
+    }
+}

@@ -1,0 +1,176 @@
+package io.github.postrider.spring;
+
+import io.github.postrider.spring.PostriderProperties.OnFailure;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+
+/** The table inbox_parked, which lists the group's dead letters so that the later events of their keys follow them. */
+final class Parked {
+    static final int MAX_KEYS = 10_000;
+    // A key that another member has parked can move here when its topic grows.
+    static final Duration RELOAD_AFTER = Duration.ofSeconds(5);
+
+    private static final String OWN = "inbox_parked WHERE consumer_group = ? AND event_id = ?";
+    private static final String OF_TOPIC = " FROM inbox_parked p WHERE consumer_group = ? AND topic = ?";
+    private static final String APPLIED = " AND EXISTS (SELECT 1 FROM inbox_events e "
+            + "WHERE e.consumer_group = p.consumer_group AND e.event_id = p.event_id)";
+    private static final String OTHER = "SELECT event_id" + OF_TOPIC + " AND record_key = ? AND event_id <> ?";
+    private static final String EARLIER = " AND kafka_partition = ? AND kafka_offset < ?";
+    private static final String INSERT = "INSERT INTO inbox_parked "
+            + "(consumer_group, event_id, topic, record_key, kafka_partition, kafka_offset) VALUES (?, ?, ?, ?, ?, ?)";
+
+    /** Whether the event has a row, and whether it is behind another that has. */
+    record Standing(boolean parked, boolean behind) {
+        static final Standing FREE = new Standing(false, false);
+    }
+
+    /** The keys of one topic that may have a row. The others need no lookup. */
+    private static final class Keys {
+        final Map<String, Long> added = new HashMap<>();
+        Set<String> loaded = new HashSet<>();
+        Long loadedAt;
+    }
+
+    private final String group;
+    private final OnFailure onFailure;
+    private final Sql.Apart apart;
+    private final Map<String, Keys> topics = new ConcurrentHashMap<>();
+
+    Parked(String group, OnFailure onFailure, Sql.Apart apart) {
+        this.group = group;
+        this.onFailure = onFailure;
+        this.apart = apart;
+    }
+
+    /** Is called at an assignment, because the partition's previous owner may have parked keys. */
+    void forget(String topic) {
+        topics.remove(topic);
+    }
+
+    /** It has a transaction of its own, because on MySQL its reads would start the handler's snapshot. */
+    Standing lookUp(Delivery delivery) {
+        if (!delivery.replayed && (onFailure == OnFailure.HOLD || !mayHave(delivery))) {
+            return Standing.FREE;
+        }
+        return apart.run(sql -> {
+            boolean own = !sql.texts("SELECT event_id FROM " + OWN, group, delivery.parkedId()).isEmpty();
+            if (onFailure != OnFailure.DEAD_LETTER || delivery.keyText() == null || (own && !delivery.replayed)) {
+                return new Standing(own, false);
+            }
+            for (List<String> other = other(sql, delivery); !other.isEmpty(); other = other(sql, delivery)) {
+                String stale = "SELECT event_id" + OF_TOPIC + " AND event_id = ?" + APPLIED;
+                if (sql.texts(stale, group, delivery.originTopic, other.get(0)).isEmpty()) {
+                    return new Standing(own, true);
+                }
+                sql.update("DELETE FROM " + OWN, group, other.get(0));
+            }
+            return new Standing(own, false);
+        });
+    }
+
+    private List<String> other(Sql sql, Delivery it) throws SQLException {
+        return it.replayed
+                ? sql.texts(OTHER + EARLIER + " LIMIT 1",
+                        group, it.originTopic, it.keyText(), it.parkedId(), it.originPartition(), it.originOffset())
+                : sql.texts(OTHER + " LIMIT 1", group, it.originTopic, it.keyText(), it.parkedId());
+    }
+
+    long countKeys(String topic) {
+        if (onFailure != OnFailure.DEAD_LETTER) {
+            return 0;
+        }
+        Keys keys = keys(topic);
+        synchronized (keys) {
+            return keys.loaded.size() - (keys.loaded.contains(null) ? 1 : 0);
+        }
+    }
+
+    void park(Delivery it) {
+        apart.run(sql -> insert(sql,
+                group, it.parkedId(), it.originTopic, it.keyText(), it.originPartition(), it.originOffset()));
+        Keys keys = topics.get(it.originTopic);
+        if (keys != null) {
+            synchronized (keys) {
+                keys.added.put(it.keyText(), System.nanoTime());
+            }
+        }
+    }
+
+    /** Runs in the transaction that applies a replay. */
+    void unpark(Sql sql, Delivery it) throws SQLException {
+        if (it.isRelease()) {
+            sql.update("DELETE FROM inbox_parked WHERE consumer_group = ? AND topic = ? AND record_key = ?" + EARLIER,
+                    group, it.originTopic, it.keyText(), it.originPartition(), it.originOffset());
+        } else {
+            sql.update("DELETE FROM " + OWN, group, it.parkedId());
+        }
+    }
+
+    /**
+     * On MySQL, a handler's DDL commits its inbox row, and the process can die before it finds out. So a marker stands
+     * in this table while the handler runs. It is only ever seen if such a commit has saved it.
+     */
+    void mark(Sql sql, Delivery delivery) throws SQLException {
+        insert(sql, "", marker(delivery), "", null, 0, 0);
+    }
+
+    boolean unmark(Sql sql, Delivery delivery) throws SQLException {
+        return sql.update("DELETE FROM " + OWN, "", marker(delivery)) > 0;
+    }
+
+    boolean isUnfinished(Sql sql, Delivery delivery) throws SQLException {
+        String applied = " AND EXISTS (SELECT 1 FROM inbox_events WHERE consumer_group = ? AND event_id = ?)";
+        return !sql.texts("SELECT 1 FROM " + OWN + applied, "", marker(delivery), group, delivery.id).isEmpty();
+    }
+
+    private String marker(Delivery delivery) {
+        return Delivery.sha256(group + "\0" + delivery.id);
+    }
+
+    private static int insert(Sql sql, Object... row) throws SQLException {
+        boolean mysql = sql.database().isMySqlOrMariaDb();
+        return sql.update(INSERT + (mysql ? " ON DUPLICATE KEY UPDATE topic = topic" : " ON CONFLICT DO NOTHING"), row);
+    }
+
+    private boolean mayHave(Delivery delivery) {
+        Keys keys = keys(delivery.originTopic);
+        synchronized (keys) {
+            return !(keys.loaded.isEmpty() && keys.added.isEmpty()) && (keys.loaded.size() > MAX_KEYS
+                    || keys.loaded.contains(delivery.keyText()) || keys.added.containsKey(delivery.keyText()));
+        }
+    }
+
+    private Keys keys(String topic) {
+        Keys keys = topics.computeIfAbsent(topic, name -> new Keys());
+        long began = System.nanoTime();
+        boolean isFirst;
+        synchronized (keys) {
+            isFirst = keys.loadedAt == null;
+            if (!isFirst && began - keys.loadedAt <= RELOAD_AFTER.toNanos()) {
+                return keys;
+            }
+        }
+        List<String> loaded = apart.run(sql -> {
+            if (isFirst) { // Older members leave the rows of events that they have applied.
+                for (String id : sql.texts("SELECT event_id" + OF_TOPIC + APPLIED + " LIMIT 1000", group, topic)) {
+                    sql.update("DELETE FROM " + OWN, group, id);
+                }
+            }
+            return sql.texts("SELECT DISTINCT record_key" + OF_TOPIC + " LIMIT " + (MAX_KEYS + 1), group, topic);
+        });
+        synchronized (keys) {
+            if (keys.loadedAt == null || began - keys.loadedAt > 0) {
+                keys.loaded = new HashSet<>(loaded);
+                keys.loadedAt = began;
+                keys.added.values().removeIf(at -> at - began < 0);
+            }
+        }
+        return keys;
+    }
+}

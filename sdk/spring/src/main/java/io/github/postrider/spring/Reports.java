@@ -1,0 +1,93 @@
+package io.github.postrider.spring;
+
+import static java.time.temporal.ChronoUnit.SECONDS;
+
+import io.github.postrider.spring.Partition.Blocker;
+import io.github.postrider.spring.Partition.Snapshot;
+import io.github.postrider.spring.PostriderConsumer.Wait;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import org.apache.kafka.common.TopicPartition;
+
+/** Says what a partition waits for: in its offset's metadata, for the commands and the console, and in the status. */
+final class Reports {
+    static final int METADATA_BYTES = 1024;
+    static final long REPORT_AFTER = Duration.ofSeconds(10).toNanos();
+    static final long OVERDUE_AFTER = Duration.ofSeconds(30).toNanos();
+    // A backlog is reported before a reader can take its offset for that of a consumer that hangs.
+    private static final long STANDING_AFTER = Duration.ofSeconds(3).toNanos();
+    // Such a name needs no escapes. Readers find any other in the record.
+    private static final Pattern PLAIN = Pattern.compile("[\\w.:/@+= -]{1,100}");
+
+    private Reports() {}
+
+    static String plain(String deadTopic) {
+        return "postrider dead-letter-topic=" + deadTopic;
+    }
+
+    /** Anyone who may describe the group can read this, so it holds no key, payload or error text. */
+    static String metadata(String deadTopic, Snapshot snapshot) {
+        List<Blocker> waiting = snapshot.blockers().stream()
+                .filter(it -> it.waited() >= REPORT_AFTER && !it.delivery().waitsFor.equals("behind")).toList();
+        if (waiting.isEmpty() && snapshot.stillFor() < STANDING_AFTER) {
+            return plain(deadTopic);
+        }
+        // The oldest event of each kind comes first, so that harmless waits do not crowd out a failure.
+        var kinds = new HashSet<String>();
+        var ranked = new LinkedHashSet<>(waiting.stream().filter(it -> kinds.add(it.delivery().waitsFor)).toList());
+        ranked.addAll(waiting);
+        Instant now = Instant.now();
+        for (int count = Math.min(ranked.size(), 10); ; count--) {
+            String events = ranked.stream().limit(count).sorted(Comparator.comparing(waiting::indexOf))
+                    .map(blocker -> event(blocker, now)).collect(Collectors.joining(","));
+            String report = "postrider waiting={\"at\":\"" + now.truncatedTo(SECONDS) + "\",\"dead_letter_topic\":\""
+                    + deadTopic + "\",\"partitions\":[{\"partition\":" + snapshot.oldest().partition.partition()
+                    + ",\"keys\":" + waiting.size() + ",\"events\":[" + events + "]}]}";
+            if (report.length() <= METADATA_BYTES || count == 0) {
+                return report;
+            }
+        }
+    }
+
+    static List<Wait> waits(Map<TopicPartition, Snapshot> snapshots) {
+        var waits = new ArrayList<Wait>();
+        snapshots.forEach((place, snapshot) -> snapshot.blockers().forEach(blocker -> {
+            Delivery it = blocker.delivery();
+            String reason = blocker.runningFor() <= REPORT_AFTER ? it.lastFailure
+                    : "its handler has run for " + Duration.ofNanos(blocker.runningFor()).toSeconds() + " s";
+            if (reason != null) {
+                waits.add(new Wait(place.topic(), place.partition(), it.record.offset(), it.id, it.attempts, reason));
+            }
+        }));
+        waits.sort(Comparator.comparing(Wait::topic).thenComparing(Wait::partition));
+        return waits;
+    }
+
+    private static String event(Blocker blocker, Instant now) {
+        Delivery delivery = blocker.delivery();
+        Failure failure = delivery.failure;
+        DatabaseError stated = failure == null ? null : failure.stated();
+        boolean hasState = stated != null && stated.code().startsWith("SQLSTATE");
+        Instant next = now.plusNanos(Math.max(blocker.dueIn(), 0)).truncatedTo(SECONDS);
+        return "{\"offset\":" + delivery.record.offset()
+                + text("since", now.minusNanos(blocker.waited()).truncatedTo(SECONDS))
+                + text("kind", delivery.waitsFor) + text("id", delivery.id) + text("type", delivery.type)
+                + text("sqlstate", hasState ? stated.error().getSQLState() : null)
+                + text("origin", delivery.replayed ? delivery.originTopic : null)
+                + (failure == null ? "" : text("next", next) + ",\"attempts\":" + delivery.attempts)
+                + (blocker.behind() > 0 ? ",\"behind\":" + blocker.behind() : "")
+                + (blocker.waited() >= OVERDUE_AFTER ? ",\"overdue\":true" : "") + "}";
+    }
+
+    private static String text(String name, Object value) {
+        return value != null && PLAIN.matcher(value.toString()).matches() ? ",\"" + name + "\":\"" + value + "\"" : "";
+    }
+}
