@@ -47,7 +47,7 @@ func TestPrometheus_PagesForConsumersInTroubleAndOnlyThen(t *testing.T) {
 // retireGroup leaves an undeclared group behind with a dead letter. The later steps add to its unread records.
 func (f *fleet) retireGroup() {
 	retired := f.subscribe("python")
-	f.write(retired.failing("constraint", f.event("OrderCreated", keyOn(0)))...)
+	f.write(retired.failing("constraint", f.alone("OrderCreated"))...)
 	f.awaitConsumed(retired)
 	require.Len(f.t, retired.deadLetters(), 1)
 	f.stop(retired.replica)
@@ -90,6 +90,7 @@ func (f *fleet) idle() {
 
 func (f *fleet) killPython() {
 	f.python.replica.end(syscall.SIGKILL)
+	f.discover()
 	f.load(partitions)
 	f.awaitAlert("OutboxConsumerDelayed", f.python.name)
 	f.awaitPanels("Oldest unread record")
@@ -102,6 +103,7 @@ func (f *fleet) killPython() {
 func (f *fleet) deadLetterInSpring() {
 	f.write(f.spring.failing("constraint", f.event("OrderCreated", keyOn(0)))...)
 	f.awaitAlert("OutboxConsumerDeadLetters", f.spring.name)
+	f.awaitAlert("InboxKeysBlocked", f.spring.name)
 	f.awaitPanels("Open dead letters")
 
 	f.spring.heal()

@@ -70,7 +70,13 @@ var springJars = map[string]func(testing.TB) string{"spring": springShop("boot4"
 
 func isSpring(language string) bool { return springJars[language] != nil }
 
-var goService = built("service", "command -v go", `go build -ldflags=-w -o "$OUT/service" testdata/go/main.go`)
+var goService = built("service", "command -v go", `go build -ldflags=-w -o "$OUT/service" testdata/go/*.go`)
+
+// releasedGoShop builds the same shop with the library of a release.
+func releasedGoShop(commit string) func(testing.TB) string {
+	return built(commit+"-service", "command -v go",
+		fmt.Sprintf(`go -C "$(%s/dev/released %s)/relay" build -ldflags=-w -o "$OUT/%[2]s-service" "$PWD"/testdata/go/*.go`, checkout, commit))
+}
 
 // variant is what a replica runs.
 type variant int
@@ -87,15 +93,16 @@ const shortLimit = 4 * time.Second
 // command returns the command line of a replica.
 func command(t testing.TB, language string, v variant) []string {
 	t.Helper()
-	if language == "go" {
-		return []string{goService(t)}
-	}
 	if otherExamples != "" {
 		v = current
 	}
 	seconds := fmt.Sprint(shortLimit.Seconds())
+	args := map[variant][]string{next: {"next"}, impatient: {"next", seconds}}[v]
+	if language == "go" {
+		return append([]string{goService(t)}, args...)
+	}
 	if language == "async" {
-		return append([]string{python(t), "testdata/python/async_shop.py"}, map[variant][]string{next: {"next"}, impatient: {"next", seconds}}[v]...)
+		return append([]string{python(t), "testdata/python/async_shop.py"}, args...)
 	}
 	if language == "python" {
 		return append([]string{python(t)}, map[variant][]string{

@@ -22,8 +22,7 @@ func securedCluster(w *world) {
 	login := w.admitConsumer(cluster)
 	victim := w.start(next, login)
 	w.start(next, login)
-	refuse := func() event { return w.write(w.failing("constraint", w.event("OrderCreated", keyOn(0)))...)[0] }
-	first := refuse()
+	first := w.doom()
 	w.load(40)
 	w.settle(first.id + " permanent")
 	w.throughout(kafkatest.SASLSession, w.requireLedger) // Every connection must now log in again.
@@ -32,7 +31,7 @@ func securedCluster(w *world) {
 	require.NoError(w.t, coordinator.Err)
 	w.underLoad(cluster.Brokers[coordinator.NodeID-1].Kill)
 	w.useBroker(cluster.Brokers[coordinator.NodeID%3].Open)
-	second := refuse()
+	second := w.doom()
 	w.load(40)
 	w.awaitBooked(len(w.expected))
 	dead := []string{first.id + " permanent", second.id + " permanent"}

@@ -10,16 +10,14 @@ import (
 
 const (
 	hold = "ON_FAILURE=hold"
-	// retryLimit is how long the examples retry a failing handler.
-	retryLimit = 20 * time.Second
-	// beyondRetries is long enough for a consumer to have given up, if it were going to.
-	beyondRetries = retryLimit + 10*time.Second
+	// longWait is long enough for every report and timeout but the default limit on retries.
+	longWait = 30 * time.Second
 )
 
 // The first database of each language is its article's. The language "async" is Python's AsyncConsumer, and
 // "spring3" is the starter on Boot 3.5, which only the full tier runs.
 var databases = map[string][]string{
-	"python": {"postgres", "mysql", "sqlite"}, "async": {"postgres", "mysql", "sqlite"},
+	"go": {"postgres", "mysql", "sqlite"}, "python": {"postgres", "mysql", "sqlite"}, "async": {"postgres", "mysql", "sqlite"},
 	"spring": {"mysql", "postgres"}, "spring3": {"mysql", "postgres"},
 }
 
@@ -27,17 +25,17 @@ var contract = []struct {
 	name  string
 	run   func(*world)
 	short bool     // The wide tier runs it, on the article's database.
-	not   []string // These are databases or languages.
+	not   []string // These are databases. Every case holds for every language.
 }{
 	{name: "KillUnderLoadAppliesEachEventOnce", run: killUnderLoad, short: true},
 	{name: "NewTypeWaitsForARollingDeploy", run: rollingDeploy, short: true},
 	{name: "RebalanceDuringARetryLeavesNothingPaused", run: rebalanceDuringRetry},
 	{name: "DatabaseRestartMakesNoDeadLetter", run: databaseRestart, not: []string{"sqlite"}},
 	{name: "LockConflictsAreRetriedWithoutLimit", run: lockConflicts, not: []string{"sqlite"}},
-	{name: "MissingInboxMakesNoDeadLetter", run: missingInbox},
+	{name: "MissingTablesMakeNoDeadLetter", run: missingInbox},
 	{name: "ShutdownCommitsAndLeavesTheGroup", run: shutdown},
 	{name: "HungHandlerStopsOnlyItsPartitionAndNoShutdown", run: hungHandler, short: true, not: []string{"sqlite"}},
-	{name: "SharesAGroupWithTheLastRelease", run: besideTheLastRelease, short: true, not: []string{"async"}},
+	{name: "SharesAGroupWithTheLastRelease", run: besideTheLastRelease, short: true},
 	{name: "ResumesTheInboxAndDeadLettersOfEachRelease", run: afterEachRelease, short: true},
 	{name: "ThreeBrokersWithSASLLoseTheirCoordinator", run: securedCluster, not: []string{"mysql", "sqlite"}},
 	{name: "OrdersAreTakenWhileKafkaIsDown", run: kafkaDown},
@@ -45,13 +43,25 @@ var contract = []struct {
 	{name: "WriterFillsAJSONColumn", run: jsonPayload, not: []string{"sqlite"}},
 	{name: "PoisonBecomesADeadLetterAtOnce", run: poison, short: true},
 	{name: "HeaderNameThatIsNotUTF8StopsNothing", run: garbledHeaderName, short: true, not: []string{"sqlite"}},
-	{name: "PoisonHoldsOnlyItsPartition", run: poisonHeld, short: true},
-	{name: "FailingHandlerIsRetriedForTwentySeconds", run: failingHandler},
+	{name: "HeldPoisonLeavesOtherPartitionsAlone", run: poisonHeld, short: true},
+	{name: "FailingEventHoldsOnlyItsKeyThroughAnOutage", run: failingHandler},
+	{name: "DeadLetterParksItsKeyUntilItIsRepaired", run: parkedKey, short: true},
+	{name: "OneReplayFreesABusyKey", run: busyKey},
+	{name: "ReleaseFreesAKeyWhoseDeadLetterIsGone", run: lostDeadLetter},
+	{name: "KeyStaysParkedWhenItsTopicGrows", run: growingTopic},
+	{name: "SkipLetsTheKeyGoOn", run: skipped},
+	{name: "RetryAfterUsesNoTimeAndIsReported", run: retryAfter},
+	{name: "DatabaseErrorsAreReducedToTheirCodes", run: reducedErrors, short: true},
+	{name: "LostConnectionsEndInADeadLetter", run: lostConnections, not: []string{"sqlite"}},
+	{name: "KillAfterAnImplicitCommitIsNoSuccess", run: killAfterImplicitCommit, not: []string{"postgres", "sqlite"}},
+	{name: "DeadLetterTopicNeverExpiresAndIsCreatedAgain", run: deadLetterTopic},
+	{name: "ProjectionEqualsItsSourceAfterFailuresKillsAndReplays", run: projection, short: true, not: []string{"sqlite"}},
+	{name: "RollingUpgradeKeepsOpenDeadLetters", run: upgradeWithDeadLetters},
 	{name: "UnfinishedHandlerNeverCountsAsApplied", run: unfinishedHandler},
-	{name: "UnknownTypeWaitsOnlyOnce", run: unknownType},
-	{name: "RefusedDeadLetterHoldsItsPartition", run: refusedDeadLetter},
+	{name: "UnknownTypeWaitsBeforeItFails", run: unknownType},
+	{name: "RefusedDeadLetterHoldsItsKey", run: refusedDeadLetter},
 	{name: "ReplayAppliesOnceAndDiscardNever", run: replayAndDiscard, short: true},
-	{name: "RewindRestoresLostEffectsAndRetriesOpenDeadLetters", run: rewindAfterRestore},
+	{name: "RewindRestoresLostEffectsAndLeavesDeadLettersToTheirReplay", run: rewindAfterRestore},
 	{name: "ReplayAfterAPruneIsRejectedTwice", run: replayAfterPrune, short: true},
 }
 
@@ -61,7 +71,7 @@ func TestContract(t *testing.T) {
 	for language, dialects := range databases {
 		for i, dialect := range dialects {
 			for _, c := range contract {
-				if slices.Contains(c.not, dialect) || slices.Contains(c.not, language) {
+				if slices.Contains(c.not, dialect) {
 					continue
 				}
 				t.Run(language+"/"+dialect+"/"+c.name, func(t *testing.T) {
@@ -75,5 +85,20 @@ func TestContract(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+func TestContract_HoldsInAGroupOfThreeLanguages(t *testing.T) {
+	tier.Wide(t)
+	t.Parallel()
+	for i, dialect := range []string{"postgres", "mysql"} {
+		t.Run(dialect, func(t *testing.T) {
+			if i > 0 {
+				tier.Full(t)
+			}
+			t.Parallel()
+			w := newWorld(t, "", dialect)
+			w.projectWith("go", "python", "spring")
+		})
 	}
 }

@@ -34,6 +34,14 @@ type subscriber struct {
 	replica *process // This is the newest one.
 }
 
+// variant lets the Go shop's consumer stay stopped, and has the others give an event up soon.
+func (s *subscriber) variant() variant {
+	if s.language == "go" {
+		return current
+	}
+	return impatient
+}
+
 func newFleet(t *testing.T) *fleet {
 	prometheusBinary(t)
 	f := &fleet{world: newWorld(t, "", "postgres")}
@@ -44,7 +52,7 @@ func newFleet(t *testing.T) *fleet {
 	f.startRelay()
 	f.load(partitions)
 	f.awaitConsumed(f.declared()...)
-	f.awaitSeries(`sum(outbox_consumer_checked) == 6 and on () inbox_up == 1`)
+	f.awaitSeries(`sum(outbox_consumer_checked) == 6 and on () sum(inbox_up) == 3`)
 	f.awaitResolved() // OutboxRelayDown may have fired before the first scrape.
 	f.began = time.Now()
 	return f
@@ -58,7 +66,7 @@ func (f *fleet) subscribe(language string) *subscriber {
 	s := &subscriber{world: newWorld(f.t, language, "postgres"), topic: "ORDERS_TOPIC=" + f.name}
 	s.name += "_" + language
 	s.create()
-	s.replica = s.start(current, s.topic)
+	s.replica = s.start(s.variant(), s.topic)
 	return s
 }
 
@@ -79,7 +87,7 @@ func (f *fleet) startRelay(groups ...string) {
 
 // launchReplica starts a replica without waiting for it, so that Prometheus can see it start.
 func (f *fleet) launchReplica(s *subscriber) {
-	s.replica = s.launch(current, s.topic)
+	s.replica = s.launch(s.variant(), s.topic)
 	f.discover()
 }
 
@@ -90,7 +98,7 @@ func (f *fleet) stop(p *process) {
 
 func (f *fleet) discover() {
 	for _, p := range f.monitors() {
-		p.discover(map[string][]*process{"relay": f.relays, "service": f.golang.processes})
+		p.discover(map[string][]*process{"relay": f.relays, "service": slices.Concat(f.python.processes, f.spring.processes, f.golang.processes)})
 	}
 }
 

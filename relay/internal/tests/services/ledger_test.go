@@ -30,15 +30,27 @@ func (w *world) event(kind, key string) event {
 		payload: fmt.Sprintf(`{"order_no":%q,"customer":%q,"amount":"%d"}`, key, secret+key, w.written)}
 }
 
-// keyOn returns a key that the relay sends to a partition.
-func keyOn(partition int) string {
-	partitioner := kgo.StickyKeyPartitioner(nil).ForTopic("")
-	for i := 0; ; i++ {
-		if key := fmt.Sprint("k", i); partitioner.Partition(&kgo.Record{Key: []byte(key)}, partitions) == partition {
-			return key
+// keysOn returns n keys that the relay sends to a partition.
+func keysOn(partition, n int) (keys []string) {
+	for i := 0; len(keys) < n; i++ {
+		if key := fmt.Sprint("k", i); partitionOf(key, partitions) == partition {
+			keys = append(keys, key)
 		}
 	}
+	return keys
 }
+
+func keyOn(partition int) string { return keysOn(partition, 1)[0] }
+
+func partitionOf(key string, count int) int {
+	return kgo.StickyKeyPartitioner(nil).ForTopic("").Partition(&kgo.Record{Key: []byte(key)}, count)
+}
+
+// alone makes an event in the first partition, with a key that no other event has so far.
+func (w *world) alone(kind string) event { return w.event(kind, keysOn(0, w.written+2)[w.written+1]) }
+
+// doom writes an event with a key of its own, which the variant next fails permanently until heal is called.
+func (w *world) doom() event { return w.write(w.failing("permanent", w.alone("ItemUpdated"))...)[0] }
 
 // spread makes n events of a type, for one partition after the other.
 func (w *world) spread(kind string, n int) (events []event) {
@@ -79,6 +91,7 @@ func (w *world) produce(e event, age time.Duration) {
 }
 
 // failing makes the ledger refuse the events until heal is called, with a "constraint", a "deadlock" or another "error".
+// The handlers of the Item types also know "permanent", and "later" for RetryAfter.
 func (w *world) failing(fault string, events ...event) []event {
 	for _, e := range events {
 		w.exec(fmt.Sprintf("INSERT INTO faults VALUES (%d, '%s')", e.amount, fault))
@@ -126,7 +139,7 @@ func (w *world) settle(deadLetters ...string) {
 	w.requireLedger()
 	var got []string
 	for _, r := range w.deadLetters() {
-		got = append(got, header(r, "event_id")+" "+header(r, "postrider_dead_class"))
+		got = append(got, header(r, "event_id")+" "+strings.Replace(header(r, "postrider_dead_class"), "panic", "retriable", 1)) // Only Go has panics.
 	}
 	require.ElementsMatch(w.t, deadLetters, got, "the dead letters")
 }

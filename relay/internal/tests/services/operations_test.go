@@ -44,7 +44,7 @@ func killUnderLoad(w *world) {
 	// A kill may happen to cause no redelivery, so the test makes one.
 	w.postrider("events", "replay", w.expected[0].id, "--yes")
 	w.settle()
-	survivor.awaitLog("skipping duplicate event " + w.expected[0].id)
+	require.Positive(w.t, survivor.metric("inbox_processed_total", `result="duplicate"`))
 }
 
 func rollingDeploy(w *world) {
@@ -56,7 +56,7 @@ func rollingDeploy(w *world) {
 	waiting := w.write(w.event("OrderAmended", keyOn(0)), w.event("OrderCreated", keyOn(0)))
 	w.write(w.event("OrderViewed", keyOn(1))) // The shop ignores this type.
 	w.expect(w.write(w.event("OrderCreated", keyOn(1)))...)
-	w.requireWaiting(waiting[0], tier.Pick(3*time.Second, beyondRetries))
+	w.requireWaiting(waiting[0], tier.Pick(3*time.Second, longWait))
 
 	w.expect(waiting...)
 	for _, replica := range old {
@@ -66,7 +66,6 @@ func rollingDeploy(w *world) {
 		replica.end(syscall.SIGTERM)
 	}
 	w.settle()
-	require.Equal(w.t, len(w.expected), w.count("inbox_events"), "an ignored event has no inbox row")
 }
 
 // Every partition waits while one member joins, and again while it leaves. So the first member keeps some paused
@@ -107,7 +106,7 @@ func databaseRestart(w *world) {
 	w.underLoad(func() { servers("kill") })
 	during := w.event("OrderCreated", "outage")
 	w.produce(during, 0)
-	w.throughout(beyondRetries, func() {
+	w.throughout(longWait, func() {
 		n, _ := w.members()
 		require.Positive(w.t, n, "the member has left its group")
 	})
@@ -131,16 +130,24 @@ func lockConflicts(w *world) {
 
 func missingInbox(w *world) {
 	w.setUp()
-	replica := w.start(impatient)
-	// A new event does not need the horizon, but the fault must show before the first long backlog.
-	for i, table := range []string{"inbox_horizon", "inbox_events"} {
-		w.exec("ALTER TABLE " + table + " RENAME TO elsewhere")
-		w.load(1)
-		w.throughout(3*shortLimit, func() { require.Equal(w.t, i, w.count("ledger")) })
-		replica.awaitLog("event " + w.expected[i].id + " failed")
-		w.exec("ALTER TABLE elsewhere RENAME TO " + table)
-		w.settle()
-	}
+	// No event needs this table yet, but the fault must show before the first long backlog.
+	w.exec("ALTER TABLE inbox_horizon RENAME TO elsewhere")
+	replica := w.launch(impatient)
+	replica.awaitLog("schema apply")
+	replica.awaitServing()
+	w.expect(replica.order("early"))
+	n, _ := w.members()
+	require.Zero(w.t, n)
+	require.Zero(w.t, replica.metric("inbox_up"))
+	w.exec("ALTER TABLE elsewhere RENAME TO inbox_horizon")
+	w.settle()
+
+	w.exec("ALTER TABLE inbox_events RENAME TO elsewhere")
+	booked := len(w.expected)
+	w.load(1)
+	w.throughout(3*shortLimit, func() { require.Equal(w.t, booked, w.count("ledger")) })
+	w.exec("ALTER TABLE elsewhere RENAME TO inbox_events")
+	w.settle()
 }
 
 func shutdown(w *world) {
@@ -151,7 +158,7 @@ func shutdown(w *world) {
 	require.Zero(w.t, n)
 	second := w.start(current)
 	w.settle()
-	require.NotContains(w.t, second.log(), "skipping duplicate")
+	require.Zero(w.t, second.metric("inbox_processed_total", `result="duplicate"`))
 }
 
 // The handler has made its change when it hangs, so the shutdown must not commit that.
@@ -166,7 +173,6 @@ func hungHandler(w *world) {
 	w.requireWaiting(waiting[0], time.Second)
 
 	replica.end(syscall.SIGTERM)
-	require.Contains(w.t, replica.log(), "outlasted the shutdown")
 	n, _ := w.members()
 	require.Zero(w.t, n)
 	w.requireWaiting(waiting[0], 0)

@@ -2,12 +2,15 @@ package services
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -101,6 +104,25 @@ func (p *process) awaitLog(pattern string) {
 	p.w.t.Helper()
 	re := regexp.MustCompile(pattern)
 	p.w.await("a log line with "+pattern, func() bool { return re.MatchString(p.log()) })
+}
+
+// metric returns the sum of a metric's series that have these labels.
+func (p *process) metric(name string, labels ...string) (sum float64) {
+	p.w.t.Helper()
+	resp, err := (&http.Client{Timeout: waitLimit}).Get("http://" + p.address + "/metrics")
+	require.NoError(p.w.t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	require.NoError(p.w.t, err)
+	require.Equal(p.w.t, http.StatusOK, resp.StatusCode)
+	for _, series := range regexp.MustCompile(`(?m)^`+name+`(\{.*\}) (\S+)$`).FindAllStringSubmatch(string(text), -1) {
+		if !slices.ContainsFunc(labels, func(label string) bool { return !strings.Contains(series[1], label) }) {
+			value, err := strconv.ParseFloat(series[2], 64)
+			require.NoError(p.w.t, err)
+			sum += value
+		}
+	}
+	return sum
 }
 
 func (p *process) crashed() bool { return p.Exited() && !p.signaled }

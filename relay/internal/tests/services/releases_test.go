@@ -16,7 +16,7 @@ import (
 // firstWithShops had a copy of the library in each shop. Later releases have the libraries.
 const firstWithShops = "76000fd7"
 
-var releasedJars sync.Map // by commit
+var releasedShops sync.Map // by language and commit
 
 func devReleased(t testing.TB, args ...string) string {
 	t.Helper()
@@ -35,13 +35,60 @@ func releases(t testing.TB) []string {
 func (w *world) startRelease(commit string) *process {
 	w.t.Helper()
 	return w.join(func() *process {
-		if isSpring(w.language) {
-			jar, _ := releasedJars.LoadOrStore(commit, springShop(commit))
-			return w.launchLine(java(w.t, jar.(func(testing.TB) string)(w.t)))
+		switch {
+		case w.language == "go":
+			return w.launchLine([]string{w.released(commit, releasedGoShop), "released"})
+		case isSpring(w.language):
+			return w.launchLine(java(w.t, w.released(commit, springShop)))
 		}
 		dir := devReleased(w.t, commit)
 		return w.launchLine([]string{python(w.t), "-m", "shop"}, "PYTHONPATH="+dir+"/examples/sqlalchemy:"+dir+"/sdk/python/src")
 	})
+}
+
+func (w *world) released(commit string, shop func(string) func(testing.TB) string) string {
+	build, _ := releasedShops.LoadOrStore(strings.TrimSuffix(w.language, "3")+commit, shop(commit))
+	return build.(func(testing.TB) string)(w.t)
+}
+
+// refusedByARelease returns how an event that violates a constraint is listed after a release has given it up.
+func (w *world) refusedByARelease(e event) string {
+	if w.language == "go" {
+		return e.id + " retriable"
+	}
+	return e.id + " permanent"
+}
+
+// The old members of a group leave dead letters, and can apply the replay of a new member's without removing its parked row.
+func upgradeWithDeadLetters(w *world) {
+	w.setUp()
+	commits := releases(w.t)
+	old := w.startRelease(commits[len(commits)-1])
+	before := w.write(w.failing("constraint", w.alone("OrderCreated"))...)[0]
+	dead := []string{w.refusedByARelease(before)}
+	w.settle(dead...)
+	var upgraded *process
+	w.underLoad(func() { upgraded = w.start(impatient) })
+	w.underLoad(func() { old.end(syscall.SIGTERM) })
+	after := w.write(w.failing("constraint", w.alone("OrderCreated"))...)[0]
+	dead = append(dead, after.id+" retriable")
+	w.settle(dead...)
+
+	w.heal()
+	w.postrider("deadletters", "replay", "--group", w.name, before.id, "--yes")
+	w.expect(before)
+	w.settle(dead...)
+	upgraded.end(syscall.SIGTERM)
+	old = w.startRelease(commits[len(commits)-1])
+	w.replayAll()
+	w.expect(after)
+	w.settle(dead...)
+	old.end(syscall.SIGTERM)
+
+	w.start(current)
+	w.expect(w.write(w.event("OrderCreated", before.key), w.event("OrderCreated", after.key))...)
+	w.settle(dead...)
+	require.Zero(w.t, w.count("inbox_parked"))
 }
 
 func besideTheLastRelease(w *world) {
@@ -65,7 +112,7 @@ func afterEachRelease(w *world) {
 		w.load(partitions)
 		e := w.write(w.failing("constraint", w.event("OrderCreated", commit+"-open"), w.event("OrderCreated", commit+"-discarded"))...)
 		open, discarded = append(open, e[0]), append(discarded, e[1])
-		dead = append(dead, e[0].id+" permanent", e[1].id+" permanent")
+		dead = append(dead, w.refusedByARelease(e[0]), w.refusedByARelease(e[1]))
 		w.settle(dead...)
 		w.postrider("deadletters", "discard", "--group", w.name, e[1].id, "--yes")
 		w.settle(dead...)
@@ -74,16 +121,16 @@ func afterEachRelease(w *world) {
 
 	for _, e := range open {
 		shown := w.postrider("deadletters", "show", "--group", w.name, e.id, "--payload")
-		for _, part := range []string{e.key, e.kind, "permanent", "no_fault", secret} {
+		for _, part := range []string{e.key, e.kind, "no_fault", secret} {
 			require.Contains(w.t, shown, part)
 		}
 	}
 	w.heal()
 	w.start(current)
-	w.postrider("deadletters", "replay", "--group", w.name, "--all", "--yes")
+	w.replayAll()
 	w.expect(open...)
 	w.settle(dead...)
-	require.NotContains(w.t, w.postrider("deadletters", "list", "--group", w.name), "permanent")
+	require.NotContains(w.t, w.postrider("deadletters", "list", "--group", w.name), "-open")
 
 	// The releases' inbox rows make these duplicates.
 	for _, e := range append(discarded, w.expected[0]) {

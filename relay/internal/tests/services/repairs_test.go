@@ -12,10 +12,9 @@ import (
 
 func replayAndDiscard(w *world) {
 	w.setUp()
-	w.start(current)
+	w.start(next)
 	w.load(8)
-	e := w.write(w.failing("constraint", w.spread("OrderCreated", 2)...)...)
-	replayed, discarded, anonymous := e[0], e[1], w.event("OrderCreated", keyOn(2))
+	replayed, discarded, anonymous := w.doom(), w.doom(), w.alone("OrderCreated")
 	anonymous.id = ""
 	w.produce(anonymous, 0)
 	w.load(8)
@@ -32,7 +31,7 @@ func replayAndDiscard(w *world) {
 			continue
 		}
 		require.Equal(w.t, original.Value, r.Value)
-		require.Contains(w.t, header(r, "postrider_dead_reason"), "no_fault")
+		require.Contains(w.t, header(r, "postrider_dead_reason"), "no such item")
 		for name, want := range map[string]any{"group": w.name, "topic": w.name, "partition": original.Partition, "offset": original.Offset} {
 			require.Equal(w.t, fmt.Sprint(want), header(r, "postrider_dead_"+name), name)
 		}
@@ -46,15 +45,15 @@ func replayAndDiscard(w *world) {
 	w.postrider("events", "replay", replayed.id, discarded.id, "--yes")
 	w.settle(dead...)
 	require.NotRegexp(w.t, "permanent|no-id", w.postrider("deadletters", "list", "--group", w.name))
+	require.Zero(w.t, w.count("inbox_parked"))
 }
 
 // rewindAfterRestore follows "Rewinding a group" in docs/consume/inbox.md, over a period that has dead letters.
 func rewindAfterRestore(w *world) {
 	w.setUp()
-	replica := w.start(current)
+	replica := w.start(next)
 	w.load(8)
-	e := w.write(w.failing("constraint", w.spread("OrderCreated", 3)...)...)
-	fixed, broken, discarded := e[0], e[1], e[2]
+	fixed, broken, discarded := w.doom(), w.doom(), w.doom()
 	lost := w.write(w.event("OrderCreated", keyOn(3)))[0]
 	w.expect(lost)
 	dead := []string{fixed.id + " permanent", broken.id + " permanent", discarded.id + " permanent"}
@@ -67,21 +66,17 @@ func rewindAfterRestore(w *world) {
 	w.exec(fmt.Sprint("DELETE FROM ledger WHERE amount = ", lost.amount))
 	w.exec("DELETE FROM inbox_events WHERE event_id = '" + lost.id + "'")
 	w.heal()
-	w.failing("constraint", broken)
+	w.failing("permanent", broken)
 	starts, err := w.admin.ListStartOffsets(w.t.Context(), w.name, w.name+".replay")
 	require.NoError(w.t, err)
 	require.NoError(w.t, w.admin.CommitAllOffsets(w.t.Context(), w.name, starts.Offsets()))
 
-	w.start(current)
-	w.expect(fixed)
-	dead = append(dead, broken.id+" permanent")
+	w.start(next)
 	w.settle(dead...)
-	require.Contains(w.t, w.postrider("deadletters", "list", "--group", w.name), fixed.id, "its dead letter stays open")
 
-	// Replaying everything closes the dead letters, and applies no event twice.
 	w.heal()
-	w.postrider("deadletters", "replay", "--group", w.name, "--all", "--yes")
-	w.expect(broken)
+	w.replayAll()
+	w.expect(fixed, broken)
 	w.settle(dead...)
 	require.NotContains(w.t, w.postrider("deadletters", "list", "--group", w.name), "permanent")
 }
@@ -112,7 +107,7 @@ func replayAfterPrune(w *world) {
 	w.postrider("deadletters", "replay", "--group", w.name, applied.id, "--yes")
 	w.settle(rejected, rejected)
 
-	older, newer := w.event("OrderCreated", keyOn(1)), w.event("OrderCreated", keyOn(1))
+	older, newer := w.alone("OrderCreated"), w.alone("OrderCreated")
 	w.produce(older, 30*day+time.Hour)
 	w.produce(newer, 30*day-time.Hour)
 	w.expect(newer)

@@ -1,5 +1,6 @@
 CREATE TABLE orders (order_no varchar(64) PRIMARY KEY, customer varchar(64) NOT NULL, amount numeric(12, 2) NOT NULL);
 CREATE TABLE customer_totals (customer varchar(64) PRIMARY KEY, orders bigint NOT NULL, spent numeric(18, 2) NOT NULL);
+CREATE TABLE items (name varchar(64) PRIMARY KEY, amount bigint NOT NULL);
 CREATE TABLE faults (amount bigint PRIMARY KEY, kind text NOT NULL);
 CREATE TABLE ledger (seq serial PRIMARY KEY, customer text, amount bigint, fault text, CONSTRAINT no_fault CHECK (fault IS NULL));
 

@@ -17,7 +17,6 @@ from postrider import AsyncConsumer, Handlers
 from shop.api import create_app
 from shop.database import connect
 from shop.schemas import NewOrder
-from shop.totals import add_to_total
 from shop.totals import handlers as shipped
 
 DRIVERS = {"postgresql": "postgresql+asyncpg", "mysql": "mysql+asyncmy", "sqlite": "sqlite+aiosqlite"}
@@ -31,13 +30,12 @@ def awaited(handler):
 
 
 async def stick(session, event):
-    await session.run_sync(add_to_total, event)
-    while os.path.exists(os.environ["STUCK_FILE"]):
+    await session.run_sync(next_shop.before_sticking, event)
+    while os.path.exists(os.environ.get("STUCK_FILE", "")):
         await asyncio.sleep(0.05)
 
 
-if len(sys.argv) > 1:
-    importlib.import_module("next_shop")
+next_shop = importlib.import_module("next_shop") if len(sys.argv) > 1 else None
 handlers = Handlers()
 for name, entry in shipped._types.items():
     if entry:
@@ -62,6 +60,7 @@ async def lifespan(_):
         group=os.environ["CONSUMER_GROUP"],
         topics=[os.environ["ORDERS_TOPIC"]],
         on_failure=os.environ.get("ON_FAILURE", "dead-letter"),
+        on_dead_letter=next_shop and next_shop.tell,
         **limits,
     ):
         yield

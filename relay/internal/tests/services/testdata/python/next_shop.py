@@ -9,7 +9,7 @@ from datetime import timedelta
 
 from sqlalchemy import text
 
-from postrider import Consumer, PermanentError
+from postrider import Consumer, PermanentError, RetryAfter
 from shop import __main__ as shop
 from shop.schemas import NewOrder
 from shop.totals import add_to_total, handlers
@@ -51,14 +51,43 @@ def rush(session, event):
 
 @handlers.on("OrderStuck", NewOrder)
 def stick(session, event):
-    add_to_total(session, event)
-    while os.path.exists(os.environ["STUCK_FILE"]):
+    before_sticking(session, event)
+    while os.path.exists(os.environ.get("STUCK_FILE", "")):
         time.sleep(0.05)
+
+
+def before_sticking(session, event):
+    add_to_total(session, event)
+    if statement := os.environ.get("STUCK_SQL"):
+        session.execute(text(statement))
+
+
+def project(event_type, statement):
+    @handlers.on(event_type, NewOrder)
+    def handle(session, event):
+        values = {"customer": event.payload.customer, "amount": int(event.payload.amount)}
+        fault = session.scalar(text("SELECT kind FROM faults WHERE amount = :amount"), values)
+        if fault == "permanent":
+            raise PermanentError("no such item")
+        if fault == "later":
+            raise RetryAfter(timedelta(seconds=1))
+        session.execute(text(statement), values)
+        add_to_total(session, event)
+
+
+project("ItemCreated", "INSERT INTO items VALUES (:customer, :amount)")
+project("ItemUpdated", "UPDATE items SET amount = :amount WHERE name = :customer")
+project("ItemDeleted", "DELETE FROM items WHERE name = :customer")
+
+
+def tell(event, error):
+    print("the service was told of a dead letter", flush=True)
 
 
 def consumer(*args, kafka, **options):
     limits = {name: timedelta(seconds=int(arg)) for name in ("retry_for", "unknown_type_for") for arg in sys.argv[1:]}
-    return Consumer(*args, kafka=kafka | json.loads(os.environ.get("KAFKA_SETTINGS", "{}")), **options, **limits)
+    kafka |= json.loads(os.environ.get("KAFKA_SETTINGS", "{}"))
+    return Consumer(*args, kafka=kafka, on_dead_letter=tell, **options, **limits)
 
 
 if __name__ == "__main__":

@@ -1,15 +1,20 @@
 package example.shop;
 
+import io.github.postrider.spring.DeadLetterEvent;
 import io.github.postrider.spring.EventHandler;
 import io.github.postrider.spring.PermanentException;
+import io.github.postrider.spring.RetryAfterException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.function.Consumer;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Profile;
+import org.springframework.context.event.EventListener;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.core.simple.JdbcClient;
 
 /** The shop's next release, with one new type and several faulty handlers. Run with --spring.profiles.active=next. */
 @Configuration
@@ -72,9 +77,49 @@ class Next {
     EventHandler<Order> orderStuck() {
         return new EventHandler<>("OrderStuck", Order.class, event -> {
             totals.add(event.payload());
-            while (Files.exists(Path.of(System.getenv("STUCK_FILE")))) {
+            if (System.getenv("STUCK_SQL") != null) {
+                jdbc.execute(System.getenv("STUCK_SQL"));
+            }
+            while (Files.exists(Path.of(System.getenv().getOrDefault("STUCK_FILE", "none")))) {
                 Thread.sleep(100);
             }
+        });
+    }
+
+    @Bean
+    EventHandler<Order> itemCreated() {
+        return project("ItemCreated", "INSERT INTO items VALUES (:customer, :amount)");
+    }
+
+    @Bean
+    EventHandler<Order> itemUpdated() {
+        return project("ItemUpdated", "UPDATE items SET amount = :amount WHERE name = :customer");
+    }
+
+    @Bean
+    EventHandler<Order> itemDeleted() {
+        return project("ItemDeleted", "DELETE FROM items WHERE name = :customer");
+    }
+
+    @EventListener
+    void tell(DeadLetterEvent event) {
+        System.out.println("the service was told of a dead letter");
+    }
+
+    private EventHandler<Order> project(String type, String statement) {
+        return new EventHandler<>(type, Order.class, event -> {
+            Order order = event.payload();
+            String fault = jdbc.queryForObject(
+                    "SELECT max(kind) FROM faults WHERE amount = ?", String.class, order.amount());
+            if ("permanent".equals(fault)) {
+                throw new PermanentException("no such item");
+            }
+            if ("later".equals(fault)) {
+                throw new RetryAfterException(Duration.ofSeconds(1));
+            }
+            JdbcClient.create(jdbc).sql(statement).param("customer", order.customer())
+                    .param("amount", order.amount()).update();
+            totals.add(order);
         });
     }
 
