@@ -262,7 +262,7 @@ groups:
           description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxconsumerunchecked
 
-      # The remaining alerts use the metrics of Go consumers.
+      # The remaining alerts use the consumers' own metrics.
       - alert: InboxDown
         # In a long rolling deploy some replica is always starting or stopping, so the same one must be down twice.
         expr: count by (namespace, job, group, exported_group) (inbox_up == 0 and inbox_up offset 30s == 0)

@@ -34,7 +34,7 @@ func (t *Topic) explain(err error) error {
 		e.Kind, e.Reason = relay.SetupNotFound, "does not exist"
 		seeds, _ := t.c.OptValue(kgo.SeedBrokers).([]string)
 		e.Fix = fmt.Sprintf("if no event has been dead-lettered yet, create it before the consumer needs it: "+
-			"kafka-topics.sh --bootstrap-server %s --create --topic %s --config max.message.bytes=%d\nor set the Go consumer's Options.CreateTopics\n"+
+			"kafka-topics.sh --bootstrap-server %s --create --topic %s --config retention.ms=-1 --config max.message.bytes=%d\n"+
 			"if the consumer uses a different topic, pass --group NAME or --topic NAME",
 			shellquote.Word(strings.Join(seeds, ",")), shellquote.Word(t.name), copytopic.MaxBytes)
 	case errors.Is(err, kerr.InvalidTopicException):

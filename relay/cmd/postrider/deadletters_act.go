@@ -37,7 +37,7 @@ func lettersReplayCommand(c *cli) *cobra.Command {
 		Long: "Copy open dead-letter records to <group>.replay, which the group's consumers also read. The same\n" +
 			"transaction records who replayed them and when. A record is refused unless all\n" +
 			"earlier open records with its key are selected too (see --with-earlier).\n" +
-			"Only Postrider's Go consumer under Park holds back a key's later events. Under Skip, and with other\n" +
+			"Postrider's consumers hold back a key's later events. Under the policy skip, and with other\n" +
 			"clients, newer events of the key may already have been applied.",
 		Example: "  postrider deadletters replay --group points 0198c0de-0000-7000-8000-000000000001\n" +
 			"  postrider deadletters replay --group points --class permanent --since 24h",

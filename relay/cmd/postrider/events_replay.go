@@ -30,7 +30,7 @@ func eventsReplayCommand(c *cli) *cobra.Command {
 			"It refuses events whose records could not carry that header and their age, unless you pass --no-header.\n" +
 			"Every group reads them, after any newer events of their keys. One without an inbox applies them again.\n" +
 			"An inbox drops those that it has recorded, unless you delete their inbox rows first.\n" +
-			"If a group has dead-lettered an event, replay its dead letter instead: the Go consumer drops a new copy.",
+			"If a group has dead-lettered an event, replay its dead letter instead: Postrider's consumers drop a new copy.",
 		Example: "  postrider events replay --type OrderCreated --since 2h --dry-run\n" +
 			"  postrider events replay --since 2h --rate 500/s --reason 'topic was recreated'",
 		PreRunE: func(*cobra.Command, []string) (err error) {

@@ -81,8 +81,8 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 		Short: "List a consumer group's blocked keys, and what it is waiting for",
 		Long: "List the keys whose later events wait for a failed one. That event is dead (it has an open dead-letter\n" +
 			"record), retrying (it is in a retry or replay topic), lost (its record is gone), waiting (the consumer\n" +
-			"has not given it up) or paused. A dead letter blocks its key only in Postrider's Go consumer under Park.\n" +
-			"For those under Skip, and those of other clients, use postrider deadletters list.",
+			"has not given it up) or paused. A dead letter blocks its key only in Postrider's own consumers.\n" +
+			"For those under the policy skip, and those of other clients, use postrider deadletters list.",
 		Example: "  postrider inbox blocked --group points\n  postrider inbox blocked --group points --key ORD-10001 -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -162,7 +162,7 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 		Long: "Replay a key's open dead-letter records in order. Events whose records are gone are given up;\n" +
 			"to apply one after all, publish it again with postrider events replay. Events from before the inbox was pruned\n" +
 			"are given up too, because they may have been applied.\n" +
-			"This is for Postrider's Go consumer. For another client, use postrider deadletters replay.",
+			"This is for Postrider's own consumers. For another client, use postrider deadletters replay.",
 		Example: "  postrider inbox release --group points --key ORD-10001 --reason 'handler fixed' --dry-run",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -104,8 +104,8 @@ func (s *Selection) Add(l Letter) {
 }
 
 // OrderWarning applies to the replay of another client's record.
-const OrderWarning = "newer events of the same key may already have been applied, because only Postrider's Go consumer " +
-	"holds them back; a replayed event arrives after them"
+const OrderWarning = "newer events of the same key may already have been applied, because the consumer that gave the event up " +
+	"did not hold them back; a replayed event arrives after them"
 
 // SkipWarning applies to the replay of a record that was written under Skip.
 const SkipWarning = "newer events of the same key may already have been applied, because the event failed under the " +

@@ -78,7 +78,7 @@ var ErrNoTable = &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table inbo
 	Fix: "set database.url to the consumer's database, with a user who has SELECT and DELETE on it\n" + OtherClients}
 
 // OtherClients is the remedy for an operator who looks for another client's dead letters among the blocked keys.
-const OtherClients = "only Postrider's Go consumer parks keys; for another client, or under Skip, see postrider deadletters list --group GROUP"
+const OtherClients = "only Postrider's own consumers park keys; for another client, or under the policy skip, see postrider deadletters list --group GROUP"
 
 type place struct{ topic, key string }
 

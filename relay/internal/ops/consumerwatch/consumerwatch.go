@@ -133,7 +133,7 @@ func (s *Sampler) Problem() string {
 
 var (
 	delay = prometheus.NewDesc("outbox_consumer_delay_seconds",
-		"Age of a monitored group's oldest unread record; 0 if it has none, or if the Go consumer reports a pause or RetryAfter.", []string{"group", "topic"}, nil)
+		"Age of a monitored group's oldest unread record; 0 if it has none, or if the consumer reports a pause or RetryAfter.", []string{"group", "topic"}, nil)
 	maxDelay = prometheus.NewDesc("outbox_consumer_max_delay_seconds",
 		"The value of consumers.max_delay, with which the alert compares the delay.", nil, nil)
 	deadLetters = prometheus.NewDesc("outbox_consumer_dead_letters",

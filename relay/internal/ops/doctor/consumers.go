@@ -22,7 +22,7 @@ func (d *doctor) blockedKeys(ctx context.Context) error {
 		return err
 	}
 	rows, err := d.query(ctx, fmt.Sprintf(`SELECT consumer_group, count(DISTINCT record_key)
-		FROM (SELECT consumer_group, record_key FROM inbox_parked LIMIT %d) p GROUP BY consumer_group ORDER BY 1`, 100*sampleRows))
+		FROM (SELECT consumer_group, record_key FROM inbox_parked WHERE consumer_group <> '' LIMIT %d) p GROUP BY consumer_group ORDER BY 1`, 100*sampleRows))
 	if err != nil && db.Denied(err) {
 		d.Skip("inbox_parked is unreadable; grant this user SELECT on it", "inbox.blocked")
 		return nil
@@ -74,7 +74,11 @@ func (d *doctor) deadLetters(ctx context.Context, client *kgo.Client, groups []o
 			own = max(own, *cmp.Or(list.Declared[i].DeadLetters, new(int64)))
 		}
 		var oldest deadletters.Letter
-		if all > 0 && (len(g.Topics) > 0 || own > 0 || slices.Contains(d.groups, g.Name)) {
+		ours := len(g.Topics) > 0 || own > 0 || slices.Contains(d.groups, g.Name)
+		if ours {
+			d.deadLetterRetention(ctx, client, g.DeadLetterTopic())
+		}
+		if all > 0 && ours {
 			oldest, err = d.Watcher.Groups.DeadLetters(g).Oldest(ctx)
 		}
 		evidence := fmt.Sprintf("group %q has open dead letters: %d", g.Name, own)

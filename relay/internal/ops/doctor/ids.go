@@ -55,6 +55,7 @@ var causes = map[string]string{
 	"inbox.offset-lost":         "Kafka has deleted records that a consumer still needs",
 	"inbox.records-deleted":     "Kafka has deleted records that a consumer may not have read",
 	"deadletters.expiring":      "open dead-letter records will expire soon",
+	"deadletters.retention":     "a dead-letter topic deletes its records, even open ones",
 	"events.stalled":            "events are not being published",
 	"events.abandoned":          "events are stuck in SENDING",
 	"events.failed":             "events have failed and are waiting for a retry",
