@@ -70,6 +70,12 @@ def test_keys_and_headers_are_stored_alike():
     assert (release.is_discard, release.is_release) == (True, True)
 
 
+def test_a_copy_of_a_database_error_is_reduced_without_its_cause():
+    copied = str(exc.IntegrityError("INSERT", ("hush",), sqlite3.IntegrityError("hush")))
+    assert reason(PermanentError(f"not saved: {copied}")) == "PermanentError: not saved: a database error"
+    assert reason(PermanentError("no (shop.item) 7")) == "PermanentError: no (shop.item) 7"
+
+
 def test_the_limits_are_the_same():
     [retry] = {inspect.signature(kind).parameters["retry_for"].default for kind in (Consumer, AsyncConsumer)}
     limits = {

@@ -1,5 +1,6 @@
 """The failures of an attempt: what each means for its event, and how to describe it."""
 
+import re
 from collections.abc import Iterator
 from datetime import timedelta
 from typing import TypeVar
@@ -9,6 +10,8 @@ from sqlalchemy import exc
 from ._database_errors import DatabaseError, database_error
 
 _Error = TypeVar("_Error", bound=BaseException)
+# A handler may keep the text of SQLAlchemy's error, and raise its own later.
+_QUOTED_ERROR = re.compile(r"\(\w+(\.\w+)+\) .*\n\[SQL: .*", re.DOTALL)
 
 
 class PermanentError(Exception):
@@ -112,4 +115,4 @@ def reason(error: BaseException) -> str:
                 text = text.replace(str(inner), type(inner).__name__)
     except Exception:  # The handler's own __str__ has failed.
         return type(error).__name__
-    return f"{type(error).__name__}: {text}"
+    return f"{type(error).__name__}: {_QUOTED_ERROR.sub('a database error', text)}"

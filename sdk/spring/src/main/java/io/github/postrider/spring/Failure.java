@@ -15,6 +15,9 @@ final class Failure extends RuntimeException {
     // The exceptions of these libraries repeat the driver's text or the SQL.
     private static final String WRAPPERS =
             "(org\\.(springframework|hibernate|mybatis|apache\\.ibatis|jooq|jdbi)|jakarta\\.persistence)\\..*";
+    // A handler may copy such a text, and drop the exception that it came from.
+    private static final String QUOTED_ERROR =
+            "(?s)(\\w+Callback; |could not execute |### Error |ERROR: [^\\n]*\\n +Detail: |Duplicate entry ').*";
     private static final int MAX_CAUSES = 50;
 
     enum Kind {
@@ -122,6 +125,7 @@ final class Failure extends RuntimeException {
             for (String copy : copies) {
                 message = message.replace(copy, "a database error");
             }
+            message = message.replaceFirst(QUOTED_ERROR, "a database error");
             if (text.indexOf(message) < 0) {
                 text.append(": ").append(cause.getClass().getSimpleName()).append(": ").append(message);
             }

@@ -44,8 +44,8 @@ final class Poller {
     private volatile String error = "it is waiting for Kafka's first answer";
     private volatile boolean topicsExist;
     private long lastTopicCheck;
-    // It is null while the database does not answer.
     private volatile Map<String, Long> parkedKeys = Map.of();
+    private volatile String databaseError;
 
     /** Returns at once, and connects in the background. */
     Poller(PostriderProperties properties, KafkaSettings kafka, Inbox inbox, Metrics metrics, int concurrency,
@@ -95,7 +95,8 @@ final class Poller {
 
     Status status() {
         Member current = member;
-        return new Status(current != null, current != null ? current.error() : error,
+        String problem = current == null ? error : current.error();
+        return new Status(current != null, problem != null ? problem : databaseError,
                 Reports.waits(backlog.snapshots()), List.copyOf(deleted));
     }
 
@@ -156,12 +157,11 @@ final class Poller {
 
     private void showMetrics() {
         Member current = member;
-        Map<String, Long> parked = parkedKeys;
-        var blocked = new HashMap<String, Long>(current == null || parked == null ? Map.of() : parked);
+        var blocked = new HashMap<String, Long>(current == null ? Map.of() : parkedKeys);
         backlog.snapshots().values().stream().flatMap(snapshot -> snapshot.blockers().stream())
                 .filter(blocker -> blocker.waited() >= Reports.OVERDUE_AFTER)
                 .forEach(blocker -> blocked.merge(blocker.delivery().originTopic, 1L, Long::sum));
-        boolean up = current != null && current.error() == null && parked != null;
+        boolean up = current != null && current.error() == null && databaseError == null;
         metrics.show(up, current == null ? Map.of() : current.lags(), blocked);
     }
 
@@ -176,8 +176,12 @@ final class Poller {
                         properties.topics().forEach(topic -> counts.put(topic, inbox.parked.countKeys(topic)));
                     }
                     parkedKeys = counts;
+                    databaseError = null;
                 } catch (Failure failure) {
-                    parkedKeys = null;
+                    if (databaseError == null && stopping.getCount() > 0) {
+                        log.warn("inbox_up is 0: {}", failure.redacted(false));
+                    }
+                    databaseError = failure.redacted(false);
                 }
             } while (!stopping.await(RETRY_SECONDS, SECONDS));
         } catch (InterruptedException e) {

@@ -104,6 +104,7 @@ class ConsumerTest {
     }
 
     @Test
+    @Tag("wide")
     void deadLettersReachTheListenerAndTheMetrics(CapturedOutput log) {
         send(0, "hush", "later");
         start(List.of(DeadLetterListener.class, SimpleMeterRegistry.class));
@@ -117,6 +118,11 @@ class ConsumerTest {
         assertThat(log).doesNotContain("hush");
         assertThat(meters.get("inbox.dead.letter").tag("class", "behind").counter().count()).isOne();
         assertThat(meters.getMeters()).anyMatch(meter -> meter.getId().getName().startsWith("kafka.consumer"));
+
+        service.jdbc().execute("ALTER TABLE inbox_parked RENAME TO elsewhere");
+        await(() -> String.valueOf(consumer.status().error()).contains("inbox_parked"));
+        service.jdbc().execute("ALTER TABLE elsewhere RENAME TO inbox_parked");
+        await(() -> consumer.status().error() == null);
         consumer.stop();
         assertThat(meters.get("inbox.up").gauge().value()).isZero();
         assertThat(meters.find("inbox.consumer.lag").gauges()).isEmpty();
