@@ -21,7 +21,7 @@ type errorCase struct {
 
 func (c errorCase) err() error {
 	if c.Code != 0 {
-		return fmt.Errorf("Error %d (%s): %s", c.Code, cmp.Or(c.SQLState, "HY000"), c.Message) //nolint:staticcheck // It is the driver's text.
+		return fmt.Errorf("Error %d (%s): %s", c.Code, cmp.Or(c.SQLState, "HY000"), c.Message)
 	}
 	return &pgconn.PgError{Severity: "ERROR", Code: c.SQLState, Routine: c.Routine, Message: c.Message, Detail: c.Detail, ConstraintName: c.Constraint}
 }
