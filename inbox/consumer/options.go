@@ -73,7 +73,7 @@ type Retry struct {
 }
 
 // PatientRetry outlasts a rolling deploy or an outage of another service: an event gets 40 attempts in about 14 minutes,
-// while only its key waits. It is the default, unless there are RetryTopics.
+// while only its key waits. It is the default, except with RetryTopics or Hold.
 func PatientRetry() Retry { return Retry{Attempts: 40, Max: 30 * time.Second} }
 
 func (r Retry) withDefaults() Retry {
@@ -161,7 +161,7 @@ type Options struct {
 	// Defaults to 1, or to 100 with a BatchHandler. The limit is 1000.
 	Batch int
 
-	Retry       Retry        // PatientRetry, if no field is set and there are no RetryTopics
+	Retry       Retry        // PatientRetry, if no field is set, and there are neither RetryTopics nor Hold
 	RetryTopics []RetryTopic // defaults to none
 	// CreateTopics says how missing dead-letter and retry topics are created. Defaults to its zero value.
 	CreateTopics    *CreateTopics
@@ -220,7 +220,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.CommitInterval, time.Second)
 	setDefault(&o.ShutdownTimeout, 30*time.Second)
 	setDefault(&o.CreateTopics, &CreateTopics{})
-	if len(o.RetryTopics) == 0 { // Otherwise they provide the wait.
+	if len(o.RetryTopics) == 0 && o.OnFailure != Hold { // Retry topics provide the wait, and Hold reports its event early.
 		setDefault(&o.Retry, PatientRetry())
 	}
 	o.Retry = o.Retry.withDefaults()

@@ -18,7 +18,7 @@ import (
 func TestADeploymentThatRepairsAConsumerIsNotBlocked(t *testing.T) {
 	c := newCutover(t, "admin")
 	require.NoError(t, kadm.NewClient(c.producer).CommitAllOffsets(t.Context(), "points", kadm.OffsetsFromRecords(kgo.Record{Topic: orders, Offset: -1})))
-	_, err := kadm.NewClient(c.producer).CreateTopic(t.Context(), 1, 1, nil, "points.dead")
+	_, err := kadm.NewClient(c.producer).CreateTopic(t.Context(), 1, 1, map[string]*string{"retention.ms": kadm.StringPtr("-1")}, "points.dead")
 	require.NoError(t, err)
 	require.NoError(t, c.producer.ProduceSync(t.Context(), &kgo.Record{Topic: orders, Timestamp: time.Now().Add(-time.Hour)},
 		&kgo.Record{Topic: "points.dead", Headers: []kgo.RecordHeader{{Key: consumer.HeaderGroup, Value: []byte("points")},

@@ -63,7 +63,7 @@ func TestRetryUnknown_LeavesAnExplicitRetryAndOtherFailuresAlone(t *testing.T) {
 		"explicit attempts": {consumer.Retry{Attempts: 3}, meetsANewType(consumer.RetryUnknown), 3},
 		"explicit delay":    {consumer.Retry{Initial: time.Second}, meetsANewType(consumer.RetryUnknown), 3},
 		"RefuseUnknown":     {consumer.Retry{}, meetsANewType(consumer.RefuseUnknown), 1},
-		"a failing handler": {consumer.Retry{}, func(context.Context) error { return errNotYet }, 3},
+		"a failing handler": {consumer.Retry{Attempts: 3}, func(context.Context) error { return errNotYet }, 3},
 	} {
 		withService(t, name, 0, 1, func(s *service) {
 			var runs atomic.Int32

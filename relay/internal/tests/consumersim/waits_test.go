@@ -167,7 +167,7 @@ func interrupted(ctx context.Context) error {
 func TestTimeoutGrace_IsVisibleAndLastsFifteenMinutesUnlessNegative(t *testing.T) {
 	for grace, dead := range map[time.Duration]int32{0: 1, -1: 0} {
 		withService(t, grace.String(), 0, 1, func(s *service) {
-			c := s.consume(consumer.Options{Group: group, HandlerTimeout: time.Second, TimeoutGrace: grace}, interrupted)
+			c := s.consume(consumer.Options{Group: group, HandlerTimeout: time.Second, TimeoutGrace: grace, Retry: consumer.Retry{Attempts: 3}}, interrupted)
 			time.Sleep(15 * time.Minute)
 			require.Zero(s.t, s.dead.Load())
 			require.ErrorContains(s.t, c.Ready(), "HandlerTimeout")
