@@ -14,7 +14,7 @@ type Statement struct {
 //
 // It returns nil when only Take or Apply can tell: for wrong options, for ids that cannot be noted or are there twice, and
 // for records that are older than half an hour on another database than PostgreSQL, where nothing but a look finds out
-// whether they are from before the horizon.
+// whether they are from before the horizon. There, a record without a Time is not compared with the horizon.
 func (b *Inbox) Claim(records []Record) []Statement {
 	if b.err != nil || len(records) == 0 {
 		return nil
@@ -29,7 +29,12 @@ func (b *Inbox) Claim(records []Record) []Statement {
 	} else {
 		claim.Query, claim.Args = b.table.claimMany(b.group, ids)
 	}
-	oldest := b.oldest(records, nil)
+	checked := make([]bool, len(records))
+	for i, r := range records {
+		from, _, _ := b.since(r)
+		checked[i] = b.table.dialect == outbox.Postgres || from.Unix() >= 0
+	}
+	oldest := b.oldest(records, checked)
 	if b.takeBack == "" || oldest < 0 {
 		return []Statement{claim}
 	}

@@ -61,8 +61,8 @@ func (p *Processor) apply(ctx context.Context, e event) error {
 	defer tx.Rollback()
 
 	var fresh bool
-	if e.discard { // Once does not check the horizon.
-		fresh, err = p.Inbox.Once(ctx, tx, e.EventID, func(context.Context) error { return nil })
+	if e.discard { // It has no effect to repeat, so it need not be newer than the horizon.
+		fresh, err = p.Inbox.Apply(ctx, tx, inbox.Record{EventID: e.EventID, Time: time.Now()}, func(context.Context) error { return nil })
 	} else {
 		fresh, err = p.Inbox.Apply(ctx, tx, e.Record, func(ctx context.Context) error { return p.handle(ctx, tx, e) })
 	}
