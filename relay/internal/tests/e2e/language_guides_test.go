@@ -137,7 +137,7 @@ func (g *guideReader) replayInConsole(prose string) {
 		}
 		click(labeled, bold[1])
 	}
-	require.Contains(g.t, b.text(), "may already have been applied")
+	require.NotContains(g.t, b.text(), "may already have been applied", "the consumer parks its keys")
 	b.submit("[name=reason]", "the account exists now")
 	g.replayed = true
 }
