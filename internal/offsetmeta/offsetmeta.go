@@ -5,10 +5,13 @@
 package offsetmeta
 
 import (
+	"encoding/hex"
 	"encoding/json"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/internal/position"
 )
 
 const (
@@ -29,9 +32,32 @@ const (
 // Report says what the partitions of one topic are waiting for. Anyone who may describe the group can read it, so it
 // holds no key, payload or error text.
 type Report struct {
-	At              time.Time   `json:"at"`
+	// Position repeats the offset, if the member has saved it in its database. Kafka's tools clear or outdate it.
+	Position *int64 `json:"position,omitempty"`
+	TopicID  string `json:"topic_id,omitempty"` // It is in hex, and stands beside Position.
+
+	At              time.Time   `json:"at,omitzero"`
 	DeadLetterTopic string      `json:"dead_letter_topic,omitempty"`
-	Partitions      []Partition `json:"partitions"`
+	Partitions      []Partition `json:"partitions,omitempty"`
+}
+
+// Marked returns the report for an offset that has been saved. The id is zero if Kafka has none.
+func (r Report) Marked(offset int64, topicID [16]byte) Report {
+	if r.Position = &offset; topicID != [16]byte{} {
+		r.TopicID = hex.EncodeToString(topicID[:])
+	}
+	return r
+}
+
+// MarkOf reads the metadata of an offset of the topic that now has this id.
+func MarkOf(metadata string, offset int64, topicID [16]byte) position.Mark {
+	switch r, _ := Decode(metadata); {
+	case r.Position == nil || *r.Position != offset:
+		return position.Unmarked
+	case r.TopicID != "" && topicID != [16]byte{} && r.TopicID != hex.EncodeToString(topicID[:]):
+		return position.Stale
+	}
+	return position.Saved
 }
 
 // Partition is one whose offset stands still. If it is not paused and has no keys, it is working through a backlog.

@@ -1,0 +1,73 @@
+package position_test
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"os"
+	"testing"
+
+	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/position"
+)
+
+type topicID [16]byte
+
+func (id *topicID) UnmarshalText(text []byte) error {
+	_, err := hex.Decode(id[:], text)
+	return err
+}
+
+var marks = map[string]position.Mark{"none": position.Unmarked, "other-offset": position.Unmarked, "matching": position.Saved, "other-topic": position.Stale}
+
+func orNone(n *int64) int64 {
+	if n == nil {
+		return position.None
+	}
+	return *n
+}
+
+func TestCases_HoldAsInTheOtherLibraries(t *testing.T) {
+	var cases struct {
+		Rows []struct {
+			Topic, Stream, Key string
+			TopicID            topicID `json:"topic_id"`
+			Partition          int32
+		}
+		Marks []struct {
+			Metadata, Mark string
+			Offset         int64
+			TopicID        topicID `json:"topic_id"`
+		}
+		Starts []struct {
+			Name, Mark         string
+			Offset, Row, Start *int64
+			LogStart           int64 `json:"log_start"`
+			LogEnd             int64 `json:"log_end"`
+			RowAfter           int64 `json:"row_after"`
+			Gap                bool
+		}
+	}
+	text, err := os.ReadFile("../../sdk/position-cases.json")
+	if err == nil {
+		err = json.Unmarshal(text, &cases)
+	}
+	if err != nil || len(cases.Rows) == 0 || len(cases.Marks) == 0 || len(cases.Starts) == 0 {
+		t.Fatalf("cannot read the cases: %v", err)
+	}
+	for _, c := range cases.Rows {
+		if got := position.RowOf(c.Topic, c.TopicID, c.Partition); got != (position.Row{Stream: c.Stream, Key: c.Key}) {
+			t.Errorf("the row of %s is %v", c.Topic, got)
+		}
+	}
+	for _, c := range cases.Marks {
+		if got := offsetmeta.MarkOf(c.Metadata, c.Offset, c.TopicID); got != marks[c.Mark] {
+			t.Errorf("%q has the mark %d, want %s", c.Metadata, got, c.Mark)
+		}
+	}
+	for _, c := range cases.Starts {
+		start, row := position.Start(position.Facts{Offset: orNone(c.Offset), Row: orNone(c.Row), Mark: marks[c.Mark], LogStart: c.LogStart, LogEnd: c.LogEnd})
+		if gap := row < c.LogStart; row != c.RowAfter || gap != c.Gap || !gap && start != *c.Start {
+			t.Errorf("%s: start %d with the row at %d", c.Name, start, row)
+		}
+	}
+}

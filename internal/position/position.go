@@ -1,0 +1,64 @@
+// Package position keeps, in a consumer's database, the offset of each partition before which that database has finished
+// everything. Kafka's offsets only say what some member of the group has read.
+package position
+
+import (
+	"encoding/hex"
+	"strconv"
+)
+
+// None stands for an offset or a row that does not exist.
+const None int64 = -1
+
+const (
+	streamPrefix = "position "
+	maxStream    = 255
+)
+
+// Row names a partition's row in inbox_watermarks. A recreated topic has another id, and so starts afresh.
+type Row struct{ Stream, Key string }
+
+// RowOf takes a zero id if Kafka has no topic ids.
+func RowOf(topic string, topicID [16]byte, partition int32) Row {
+	stream, key := streamPrefix+topic, strconv.Itoa(int(partition))
+	if topicID != [16]byte{} {
+		key = hex.EncodeToString(topicID[:]) + ":" + key
+	}
+	return Row{stream[:min(len(stream), maxStream)], key}
+}
+
+// Mark says who has committed an offset, as its metadata shows.
+type Mark int
+
+// The marks.
+const (
+	// Unmarked is an offset of an operator, of another client, or of a member that keeps no position.
+	Unmarked Mark = iota
+	// Saved is an offset that a member had saved in its database, which need not be this one.
+	Saved
+	// Stale is an offset of an earlier topic with the same name.
+	Stale
+)
+
+// Facts are what is known of a partition when it is assigned.
+type Facts struct {
+	Offset, Row      int64 // Either can be None.
+	Mark             Mark
+	LogStart, LogEnd int64
+}
+
+// Start returns where to read from, and the value to which the row must first be raised. If that is below LogStart,
+// unread records are gone, and nothing may be read. A start beyond LogEnd means that the log was truncated.
+func Start(f Facts) (start, row int64) {
+	offset, row := f.Offset, f.Row
+	if f.Mark == Stale {
+		offset = None
+	}
+	if offset <= f.LogEnd && (f.Mark == Unmarked || row == None) {
+		row = max(row, offset)
+	}
+	if row == None {
+		return max(f.LogStart, offset), f.LogStart
+	}
+	return max(f.LogStart, min(offset, row)), row
+}
