@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/kafkatool"
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -70,12 +69,12 @@ func (d *doctor) consumers(ctx context.Context, client *kgo.Client) error {
 	}
 	list, err := d.Watcher.Find(ctx, client, groups, own)
 	d.skipOnError("inbox.waiting", err)
-	d.addWaits(client, list)
+	d.addWaits(list)
 	d.deadLetters(ctx, client, groups, list)
 	return nil
 }
 
-func (d *doctor) addWaits(client *kgo.Client, list waits.List) {
+func (d *doctor) addWaits(list waits.List) {
 	for _, g := range list.Declared {
 		if g.Unchecked != "" { // A first deployment has no offsets yet, so this is no finding.
 			d.Warn("inbox.unchecked", fmt.Sprintf("group %q: %s", g.Group, g.Cause), g.Fix)
@@ -98,21 +97,17 @@ func (d *doctor) addWaits(client *kgo.Client, list waits.List) {
 	for _, w := range waits.Condense(list.Waits) {
 		like := [2]string{w.Group, w.Kind}
 		if shown[like]++; shown[like] <= maxGroupWaits || w.Kind == waits.OffsetLost {
-			d.addWait(client, w)
+			d.addWait(w)
 		}
 	}
 }
 
-func (d *doctor) addWait(client *kgo.Client, w waits.Wait) {
+func (d *doctor) addWait(w waits.Wait) {
 	id, evidence, fix := "inbox.waiting", fmt.Sprintf("group %q waits for %s", w.Group, w), "look for the event's id in the consumer's log, and fix the cause; it continues by itself"
 	switch w.Kind {
 	case waits.OffsetLost:
-		var lost []string
-		for _, partition := range w.Partitions {
-			lost = append(lost, "--topic", fmt.Sprint(w.Topic, ":", partition))
-		}
 		d.Add("inbox.offset-lost", fmt.Sprintf("group %q has not finished records that Kafka has deleted from topic %s, in partitions %v", w.Group, w.Topic, w.Partitions),
-			"to continue without them, run this while the group has no members: "+kafkatool.ResetOffsets(client, w.Group, append(lost, "--to-earliest")...)+
+			"to continue without them, run this against the consumer's database: postrider inbox resume --group "+shellquote.Word(w.Group)+
 				"\nevents that their outbox still has can be replayed from there; see docs/runbook.md#when-a-consumers-offset-is-lost")
 		return
 	case waits.Paused:

@@ -162,7 +162,7 @@ func TestConsumerWait_LeavesACustomDeadLetterTopicReadableByTheLastRelease(t *te
 	})
 }
 
-func TestConsumerWait_WhoseRecordExpiresLeadsToTheCommandThatResetsTheOffset(t *testing.T) {
+func TestConsumerWait_WhoseRecordExpiresLeadsToTheCommandThatAcceptsTheLoss(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onSQLite)
 	r.ownTable()
@@ -171,7 +171,6 @@ func TestConsumerWait_WhoseRecordExpiresLeadsToTheCommandThatResetsTheOffset(t *
 	r.drainLog()
 	c := r.consumeWaiting("")
 	r.awaitWait("retriable")
-	partition := r.blockedKeys()[0].Wait.Partition
 	ends, err := r.admin.ListEndOffsets(t.Context(), r.name)
 	require.NoError(t, err)
 	deleted, err := r.admin.DeleteRecords(t.Context(), ends.Offsets())
@@ -181,7 +180,7 @@ func TestConsumerWait_WhoseRecordExpiresLeadsToTheCommandThatResetsTheOffset(t *
 
 	_, said, _ := r.run("inbox", "blocked", "--group", r.name)
 	require.Contains(t, said, "Kafka has deleted the records")
-	command := fmt.Sprintf("kafka-consumer-groups.sh --bootstrap-server %s --group %s --reset-offsets --topic %[2]s:%d --to-earliest --execute", r.brokers, r.name, partition)
+	command := "postrider inbox resume --group " + r.name
 	require.Contains(t, r.finds("inbox.offset-lost", "--inbox"), command)
 	c = r.consumeWaiting("")
 	r.await("the consumer's stop", func() bool { return strings.Contains(fmt.Sprint(c.Ready()), "has stopped") })
