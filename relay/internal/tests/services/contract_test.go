@@ -62,6 +62,16 @@ var contract = []struct {
 	{name: "RefusedDeadLetterHoldsItsKey", run: refusedDeadLetter},
 	{name: "ReplayAppliesOnceAndDiscardNever", run: replayAndDiscard, short: true},
 	{name: "RewindRestoresLostEffectsAndLeavesDeadLettersToTheirReplay", run: rewindAfterRestore},
+	{name: "RestoredDatabaseCatchesUp", run: restoredDatabase, short: true},
+	{name: "EffectsLostInAnOutageAreAppliedAgain", run: lossyOutage},
+	{name: "StrayMemberCostsOnlyADelay", run: strayMember, short: true},
+	{name: "GapStopsUntilItIsAccepted", run: gap, short: true},
+	{name: "ExpiredMarkersAndEmptiedTablesCauseNoStopOrRepeat", run: quietLife},
+	{name: "KafkasToolRewindsAndSkips", run: resetWithKafkasTool},
+	{name: "CompactedTopicIsNoGap", run: compactedTopic},
+	{name: "RecreatedTopicIsReadFromItsStart", run: recreatedTopic},
+	{name: "RollbackAndSecondUpgradeCauseNoStop", run: rollbackAndUpgrade},
+	{name: "FrozenReplicaHoldsOnlyItsKey", run: frozenReplica, not: []string{"sqlite"}},
 	{name: "ReplayAfterAPruneIsRejectedTwice", run: replayAfterPrune, short: true},
 }
 
