@@ -1,10 +1,12 @@
 package observe_test
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,14 +35,24 @@ func TestMetricsReference(t *testing.T) {
 	registry.Describe(described)
 	require.Len(t, families, len(described), "give every metric a sample above")
 
+	var shared struct{ Metrics map[string][]string }
+	cases, err := os.ReadFile("../../sdk/failure-cases.json")
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(cases, &shared))
+	require.NotEmpty(t, shared.Metrics)
+
 	var table strings.Builder
 	for _, f := range families {
 		var labels []string
 		for _, l := range f.GetMetric()[0].GetLabel() {
 			labels = append(labels, l.GetName())
 		}
+		if slices.Equal(labels, shared.Metrics[f.GetName()]) {
+			delete(shared.Metrics, f.GetName())
+		}
 		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", f.GetName(), strings.ToLower(f.GetType().String()), strings.Join(labels, ", "), f.GetHelp())
 	}
+	require.Empty(t, shared.Metrics, "the other libraries have these metrics and labels")
 	const path = "../../docs/reference/metrics.md"
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
