@@ -26,10 +26,13 @@ func (t *attempt) watchForEnd(ctx context.Context, b batch) error {
 	if i < 0 || t.witness != nil || t.leavesRowsOpen.Load() {
 		return nil
 	}
-	if t.witness = b[i]; t.Dialect == outbox.Postgres {
-		return nil
+	if t.Dialect != outbox.Postgres { // If this fails, the probe would take the missing savepoint for an ended transaction.
+		if err := t.exec(ctx, "set savepoint", "SAVEPOINT postrider_handler"); err != nil {
+			return err
+		}
 	}
-	return t.exec(ctx, "set savepoint", "SAVEPOINT postrider_handler")
+	t.witness = b[i]
+	return nil
 }
 
 // probe reports whether the transaction has ended. It bypasses t.tx, so that an error stays in the handler's phase.
