@@ -31,6 +31,8 @@ type applier struct {
 	parked  parkedTable
 	skipped skippedTypes
 
+	positions positions
+
 	parkedByTopic sync.Map // Its values are *keyqueue.ParkedKeys.
 
 	duplicates atomic.Bool // The last transaction met a duplicate, so a pipeline would probably fail.
@@ -42,7 +44,7 @@ type applier struct {
 }
 
 func newApplier(o *Options, standardInbox bool) *applier {
-	a := &applier{Options: o, parked: newParkedTable(o, standardInbox), backoff: o.Retry.backoff()}
+	a := &applier{Options: o, parked: newParkedTable(o, standardInbox), positions: newPositions(o), backoff: o.Retry.backoff()}
 	a.pool = txn.NewPool(txn.Config{DB: o.DB, Dialect: o.Dialect, TxOptions: o.TxOptions, MaxConcurrency: o.MaxConcurrency,
 		StallAfter: max(o.SlowHandler, consumerlink.MinStall), Health: &a.health, Log: o.Logger})
 	return a
@@ -73,6 +75,7 @@ func (a *applier) Apply(runs []member.Run) {
 	for _, r := range runs {
 		for _, it := range r.Items {
 			j := a.read(r.From, it)
+			j.doubts = r.Doubts
 			if (len(runs) > 1 || len(r.Items) > 1) && (j.invalid != nil || a.mayBeParked(j)) {
 				it.Solo = true
 				break

@@ -23,14 +23,16 @@ type attempt struct {
 	limit time.Duration // How long one event may hold up other keys, or zero if there are none.
 	slow  *time.Timer   // It enforces the limit.
 
+	handled bool     // A handler has begun, and may be what has broken the connection.
 	witness *job     // The fence's record of this event shows whether the transaction has committed.
 	marked  []string // See unfinished.go.
 }
 
 // attempt applies events, and marks the jobs that it has committed.
 func (a *applier) attempt(b batch, severalKeys bool) failure.Attempt {
-	return a.pool.Run(b[0].from.Ctx, rowLocks{a, b}, func(ctx context.Context, tx *txn.Tx) error {
-		t := &attempt{applier: a, tx: tx, jobs: b}
+	t := &attempt{applier: a, jobs: b}
+	result := a.pool.Run(b[0].from.Ctx, rowLocks{a, b}, func(ctx context.Context, tx *txn.Tx) error {
+		t.tx = tx
 		if len(b) == 1 { // The span of a single event covers its whole transaction.
 			return a.Hooks.observe(ctx, b, t.run)
 		}
@@ -41,11 +43,15 @@ func (a *applier) attempt(b batch, severalKeys bool) failure.Attempt {
 		}
 		if severalKeys && a.BatchHandler == nil { // A BatchHandler's time belongs to no single event.
 			t.limit = a.pool.StallAfter / 6
-			t.slow = time.AfterFunc(t.limit, func() { tx.Abort(errors.New("an event has held up the other keys of its batch")) })
+			t.slow = time.AfterFunc(t.limit, func() { tx.Abort(failure.ErrHeldUp) })
 			defer t.slow.Stop()
 		}
 		return t.run(ctx)
 	})
+	if result.Err != nil && !t.handled {
+		a.noticeOutage(b[0].from.Ctx, result)
+	}
+	return result
 }
 
 func (t *attempt) run(ctx context.Context) error {
@@ -149,9 +155,13 @@ func (t *attempt) handle(ctx context.Context, b batch) error {
 	if err := t.tx.Begin(ctx); err != nil {
 		return err
 	}
+	if err := b.checkTrust(); err != nil {
+		return err
+	}
 	if err := t.watchForEnd(ctx, b); err != nil {
 		return err
 	}
+	t.handled = true
 	t.tx.Enter(failure.Handler)
 	err := t.guard(context.WithValue(ctx, batchKey{}, b), b[0], func(ctx context.Context) error {
 		events, err := t.decrypted(b)

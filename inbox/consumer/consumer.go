@@ -45,7 +45,7 @@ func newMember(a *applier) *member.Member {
 		IDsByOffset: watermark || a.ID.Missing == inbox.IDFromPosition,
 		Concurrency: a.Concurrency, Batch: a.Batch, MaxBufferedBytes: a.MaxBufferedBytes, PipelineDepth: 1,
 		CommitInterval: a.CommitInterval, RevokeTimeout: a.RevokeTimeout, ShutdownTimeout: a.ShutdownTimeout, StallAfter: a.pool.StallAfter,
-		Backoff: a.backoff, Applier: a, Health: &a.health, Log: a.Logger, OnLag: a.Hooks.Lag, OnSession: a.monitor,
+		Positions: a.positions.Table, Backoff: a.backoff, Applier: a, Health: &a.health, Log: a.Logger, OnLag: a.Hooks.Lag, OnSession: a.monitor,
 	}
 	for _, r := range a.RetryTopics {
 		c.RetryTopics = append(c.RetryTopics, r.Topic)
@@ -60,7 +60,7 @@ func newMember(a *applier) *member.Member {
 }
 
 // Run applies events until ctx ends. It then waits up to Options.ShutdownTimeout for running handlers, commits its offsets,
-// leaves the group and returns nil. If Kafka does not answer, that takes up to 5 seconds longer.
+// leaves the group and returns nil. That takes up to 5 seconds longer if Kafka does not answer, and 2 if the database does not.
 //
 // Run waits out an unavailable database or Kafka. It returns an error for wrong options or registrations, for a missing or
 // unsuitable table, and for lost records unless Options.OffsetLost accepts them.

@@ -103,7 +103,7 @@ func (a *applier) park(j *job) bool {
 	result := a.pool.Run(j.from.Ctx, rowLocks{a, batch{j}}, func(ctx context.Context, tx *txn.Tx) error {
 		t, applied := &attempt{applier: a, tx: tx}, false
 		err := a.insertParked(ctx, tx, j)
-		if err == nil && a.remembers(j) {
+		if err = cmp.Or(err, batch{j}.checkTrust()); err == nil && a.remembers(j) {
 			err = t.undone(ctx, func() (err error) { applied, err = a.isApplied(ctx, tx, j); return err })
 		}
 		if err != nil || applied {
@@ -113,6 +113,7 @@ func (a *applier) park(j *job) bool {
 		return tx.Commit()
 	})
 	if j.copy.parked = result.Err == nil; !j.copy.parked {
+		a.noticeOutage(j.from.Ctx, result)
 		j.item.Due = time.Now().Add(a.reportOwnFailure(j.from.Ctx, j.tries, result.Err, "cannot park a failed event; retrying"))
 		j.explainWait(offsetmeta.Database, result.Err)
 	}

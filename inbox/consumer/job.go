@@ -20,6 +20,7 @@ type job struct {
 	*tries
 	item    *keyqueue.Item
 	from    *member.Partition
+	doubts  int64 // Those of its run.
 	event   Event
 	record  inbox.Record // The event as the fence sees it.
 	id      string       // Its id in the parked table.

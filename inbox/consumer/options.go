@@ -51,10 +51,11 @@ type OffsetLost int
 
 // The policies for lost offsets.
 const (
-	// StopOnLoss ends Run with an error that counts the records that are gone.
+	// StopOnLoss ends Run with an error that counts the records that are gone. The consumer keeps each partition's position
+	// in inbox_watermarks, and reads again from there if Kafka's offset is ahead of it, as after a restore.
 	StopOnLoss OffsetLost = iota
 	// ContinueOnLoss logs the same and goes on with the oldest record there is, or at the point of truncation
-	// if the broker reports one.
+	// if the broker reports one. It keeps no positions, so it suits a group whose members have separate databases.
 	ContinueOnLoss
 )
 
@@ -145,6 +146,7 @@ type Options struct {
 	// startup if a topic keeps its records for longer.
 	InboxRetention time.Duration
 	// ParkedTable lists the events that are in a retry or dead-letter topic. Hold does not use it. Defaults to inbox_parked.
+	// Its schema is also that of inbox_watermarks, which holds the group's positions.
 	ParkedTable string
 
 	// Concurrency is how many handlers may run at once in each partition, never two for one key. Defaults to 4.
@@ -188,7 +190,8 @@ type Options struct {
 	// SlowHandler is how long a handler may run before it is logged. After that time, but at least 30s, Ready reports
 	// whatever stands still, a waiting key counts as blocked, and the consumer checks for dead connections. Defaults to 30s.
 	SlowHandler time.Duration
-	// CommitInterval is how often offsets are committed, always after the database. Defaults to 1s.
+	// CommitInterval is how often offsets are committed, always after the database. Defaults to 1s. Positions are saved
+	// as often, and at least every second.
 	CommitInterval time.Duration
 	// ShutdownTimeout is how long Run waits for running handlers once its context has ended. It then cancels them, but lets
 	// a COMMIT or a pipeline continue in the background. Defaults to 30s.

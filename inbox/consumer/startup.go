@@ -21,7 +21,12 @@ func (a *applier) awaitTables(ctx context.Context) error {
 	var state tries
 	defer state.waiting.Release()
 	for ctx.Err() == nil {
-		result := a.pool.Run(ctx, nil, func(ctx context.Context, _ *txn.Tx) error { return a.checkTables(ctx) })
+		result := a.pool.Run(ctx, nil, func(ctx context.Context, _ *txn.Tx) error {
+			if err := a.checkTables(ctx); err != nil {
+				return err
+			}
+			return a.checkPositions(ctx)
+		})
 		if result.Err == nil || ctx.Err() != nil {
 			return nil
 		}
@@ -65,7 +70,7 @@ func (a *applier) Prepare(p *member.Partition) bool {
 	defer state.waiting.Release()
 	for !a.isOwnTopic(p.At.Topic) {
 		result := a.pool.Run(p.Ctx, nil, func(ctx context.Context, _ *txn.Tx) error { return a.loadParked(ctx, p.At.Topic) })
-		if result.Err == nil {
+		if a.noticeOutage(p.Ctx, result); result.Err == nil {
 			break
 		} else if wait.For(p.Ctx.Done(), a.reportOwnFailure(p.Ctx, &state, result.Err, "partition is waiting for the database")) {
 			return false
@@ -76,7 +81,7 @@ func (a *applier) Prepare(p *member.Partition) bool {
 
 // reportOwnFailure reports the failure of work that involves no handler, and returns the pause before its next try.
 func (a *applier) reportOwnFailure(ctx context.Context, state *tries, err error, message string) time.Duration {
-	if errors.Is(err, failure.ErrPoolFull) { // The pool's monitor reports it.
+	if errors.Is(err, failure.ErrPoolFull) || errors.Is(err, failure.ErrRestarting) { // The pool's monitor or the round reports it.
 		return 0
 	} else if ctx.Err() == nil && a.health.ReportWait(ctx, &state.waiting, problemDatabase, err) {
 		a.Logger.Error(message, "error", err)

@@ -82,6 +82,9 @@ func (t *attempt) pipeline(ctx context.Context) error {
 			return err
 		}
 		defer conn.Close()
+		if err := t.jobs.checkTrust(); err != nil {
+			return err
+		}
 		// MustChange takes a round trip of its own anyway. A call for each lets the watchdog see the progress.
 		committed, mustChange := 0, func(s Statement) bool { return s.MustChange }
 		for rest := transactions; len(rest) > 0 && err == nil; rest = transactions[committed:] {

@@ -25,6 +25,8 @@ var waitKinds = map[failure.Action]string{
 func waitKind(action failure.Action, err error) string {
 	if action == failure.Fail && errors.Is(err, errNoHandler) {
 		return offsetmeta.NoHandler
+	} else if errors.Is(err, failure.ErrRestarting) {
+		return offsetmeta.Database
 	}
 	return cmp.Or(waitKinds[action], string(classOf(err)))
 }

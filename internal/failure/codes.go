@@ -134,3 +134,9 @@ func HasSQLState(err error, code string) bool { return err != nil && pgerror.Of(
 
 // Aborted reports whether PostgreSQL has refused a statement or a COMMIT because an earlier statement failed.
 func Aborted(err error) bool { return HasSQLState(err, "25P02") || rolledBack.MatchString(err.Error()) }
+
+// isAbsent reports whether a server is starting or stopping, refuses the login, or lacks the database or a table.
+func isAbsent(err error) bool {
+	return slices.Contains([]string{"57P03", "08001", "08003", "08004", "08006", "28000", "28P01", "55000", "3D000", "3F000", "42P01"}, pgerror.Of(err).Code) ||
+		hasMySQLCode(err, "1044", "1045", "1047", "1049", "1053", "1146") || strings.Contains(err.Error(), "no such table")
+}

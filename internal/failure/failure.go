@@ -11,6 +11,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"time"
 
@@ -24,7 +25,11 @@ var (
 	ErrHandlerTimeout = errors.New("handler ran longer than Options.HandlerTimeout")
 	ErrPoolFull       = errors.New("the connection pool is full")
 	ErrSilent         = errors.New("no answer from the database")
+	ErrHeldUp         = errors.New("an event has held up the other keys of its batch")
 )
+
+// ErrRestarting ends an attempt before its handler, because the database did not answer since the event was taken.
+var ErrRestarting = errors.New("the partition is starting again")
 
 // Classified is an error that is known to be the event's, whatever it wraps.
 type Classified struct {
@@ -86,7 +91,7 @@ const (
 	Wait    Action = "wait"    // Report the database, and try again.
 	Grace   Action = "grace"   // The same, but only until the grace period ends.
 	Delay   Action = "delay"   // Try again when the handler has asked for it.
-	Requeue Action = "requeue" // Nothing has failed, but the pool had no connection.
+	Requeue Action = "requeue" // Nothing has failed, but the pool had no connection, or the partition is starting again.
 	Stop    Action = "stop"    // The program is wrong, so stop the consumer.
 )
 
@@ -102,7 +107,7 @@ func Decide(a Attempt, h History, now time.Time, grace time.Duration) (Action, H
 		return Fail, h
 	case errors.As(a.Err, new(*RetryAfter)):
 		return Delay, History{}
-	case errors.Is(a.Err, ErrPoolFull):
+	case errors.Is(a.Err, ErrPoolFull), errors.Is(a.Err, ErrRestarting):
 		return Requeue, h
 	}
 	// Only RetryAfter restarts the grace period. An event whose errors alternate could otherwise wait for ever.
@@ -162,6 +167,27 @@ func (a Attempt) Reduced() Attempt {
 // SuggestsFailover reports whether the pool's other connections may lead to a former primary too.
 func (a Attempt) SuggestsFailover() bool {
 	return errors.Is(a.Err, ErrSilent) || statedCause(a.Dialect, a.Err) == readOnly
+}
+
+// Unanswered reports whether the consumer's own work has found the database gone, read-only or without its tables, after
+// which it may have lost its last effects. A database that is only busy or locked has answered.
+func (a Attempt) Unanswered() bool {
+	is := func(target error) bool { return errors.Is(a.Err, target) }
+	if a.Err == nil || a.Phase > Own || is(ErrHeldUp) || is(context.Canceled) {
+		return false
+	}
+	action, _ := Decide(a, History{}, time.Time{}, 0)
+	switch stated := statedCause(a.Dialect, a.Err); {
+	case action != Wait:
+		return false
+	case stated == disconnect, stated == readOnly, isAbsent(a.Err):
+		return true
+	case stated != unstated:
+		return false
+	case is(ErrSilent): // A file is never silent, only locked.
+		return a.Dialect != outbox.SQLite
+	}
+	return a.Phase == Begin || a.Disconnected || is(driver.ErrBadConn) || is(sql.ErrConnDone) || errors.As(a.Err, new(*net.OpError))
 }
 
 // MayHaveCommitted reports whether a failed attempt has sent a COMMIT that the server did not clearly refuse.

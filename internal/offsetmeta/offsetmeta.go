@@ -1,7 +1,7 @@
 // Package offsetmeta defines what a consumer tells operators' tools in the metadata of its committed offsets.
 //
-// An offset normally names the group's dead-letter topic. Released tools take all that follows that prefix for the name,
-// so it can never be extended. While a partition stands still, a report under another prefix replaces it.
+// An offset names the group's dead-letter topic. Released tools take all that follows that prefix for the name, so it can
+// never be extended. A report under another prefix replaces it if the offset has a mark, or its partition stands still.
 package offsetmeta
 
 import (

@@ -17,6 +17,9 @@ const logEvery = time.Minute
 // Pool names the problem of a connection pool in which no transaction can begin.
 const Pool = "pool"
 
+// Positions names the problem of a database in which the positions cannot be read or saved.
+const Positions = "positions"
+
 // Board holds problems by name. It is safe for concurrent use, and the zero value is empty.
 type Board struct {
 	mu       sync.Mutex

@@ -20,6 +20,7 @@ type ParkedKeys struct {
 	keys    map[string]time.Time // When each was added, or zero if it was loaded.
 	all     bool
 	loaded  time.Time
+	expired time.Time // Loads that began until then do not count.
 	loading int
 }
 
@@ -41,7 +42,16 @@ func (p *ParkedKeys) MayHave(key string) bool {
 	return found || p.all || p.stale()
 }
 
-func (p *ParkedKeys) stale() bool { return time.Since(p.loaded) > ParkedKeysLast }
+func (p *ParkedKeys) stale() bool {
+	return time.Since(p.loaded) > ParkedKeysLast || !p.loaded.After(p.expired)
+}
+
+// Expire makes every key count as possibly parked until the next load.
+func (p *ParkedKeys) Expire() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.expired = time.Now()
+}
 
 // Refresh calls Load if the keys are stale and no load is under way.
 func (p *ParkedKeys) Refresh(read func() ([]string, error)) error {

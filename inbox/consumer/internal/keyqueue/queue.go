@@ -32,6 +32,8 @@ type Queue struct {
 	ready            []*key
 	delayed          byDue
 	waits            map[*key]wait
+	kept             []*Item // Unfinished items from before a restart, in offset order.
+	restarts         int
 }
 
 type key struct {
@@ -41,8 +43,9 @@ type key struct {
 
 // Run is a sequence of items from the front of one key's queue.
 type Run struct {
-	Items []*Item
-	key   *key
+	Items    []*Item
+	key      *key
+	restarts int
 }
 
 // New returns an empty queue. Records without a key count as one key, unless keylessUnordered is set.
@@ -50,8 +53,7 @@ func New(keylessUnordered bool) *Queue {
 	return &Queue{tracker: tracker{next: -1}, keylessUnordered: keylessUnordered, keys: map[string]*key{}, waits: map[*key]wait{}}
 }
 
-// Push adds the partition's next record.
-func (q *Queue) Push(it *Item) {
+func (q *Queue) push(it *Item) {
 	q.add(it)
 	q.Bytes += it.cost
 	q.Unfinished++
@@ -104,13 +106,16 @@ func (q *Queue) Take(maxItems, maxKeys int, adding bool) (runs []Run) {
 			q.waits[k] = wait{}
 		}
 		q.ready[0] = nil
-		q.ready, runs, maxItems = q.ready[1:], append(runs, Run{k.items[:n:n], k}), maxItems-n
+		q.ready, runs, maxItems = q.ready[1:], append(runs, Run{k.items[:n:n], k, q.restarts}), maxItems-n
 	}
 	return runs
 }
 
 // Return gives a run's key back, without the items at its front that are done.
 func (q *Queue) Return(r Run) {
+	if r.restarts != q.restarts {
+		r.reopen()
+	}
 	k, advanced := r.key, r.Items[0].Done
 	for len(k.items) > 0 && k.items[0].Done {
 		q.finish(k.items[0])

@@ -19,6 +19,14 @@ func (t *tracker) Offset() int64 { return t.next }
 // StartAt records where reading begins.
 func (t *tracker) StartAt(offset int64) { t.next = offset }
 
+// SkipTo records that there are no more records below an offset.
+func (t *tracker) SkipTo(offset int64) {
+	if offset > t.Expected() {
+		t.add(&Item{offset: offset - 1, finished: true})
+		t.settle()
+	}
+}
+
 // Expected returns the lowest offset that the next record can have.
 func (t *tracker) Expected() int64 {
 	switch len(t.items) {

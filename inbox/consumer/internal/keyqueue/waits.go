@@ -32,18 +32,18 @@ func (q *Queue) Waits(now time.Time, atLeast time.Duration) (events []offsetmeta
 	for k, w := range q.waits {
 		if w.since.IsZero() {
 			q.waits[k] = wait{now, w.failure}
-		} else if now.Sub(w.since) >= atLeast {
+		} else if now.Sub(w.since) >= atLeast && len(k.items) > 0 { // A restart empties the keys that are taken.
 			events = append(events, k.describe(w))
 		}
 	}
 	return events
 }
 
-// Starved describes the oldest ready item that Waits does not cover, as one that has waited for the pool since this time.
-func (q *Queue) Starved(since time.Time) (e offsetmeta.Event, found bool) {
+// Starved describes the oldest ready item that Waits does not cover, as one that has had this kind of wait since this time.
+func (q *Queue) Starved(since time.Time, kind string) (e offsetmeta.Event, found bool) {
 	for _, k := range q.ready {
 		if _, covered := q.waits[k]; !covered && (!found || k.items[0].offset < e.Offset) {
-			e, found = k.describe(wait{since, &offsetmeta.Failure{Kind: offsetmeta.Pool}}), true
+			e, found = k.describe(wait{since, &offsetmeta.Failure{Kind: kind}}), true
 		}
 	}
 	return e, found

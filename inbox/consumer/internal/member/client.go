@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/inbox/consumer/internal/health"
 )
@@ -47,6 +48,10 @@ func (m *Member) newClient() (*kgo.Client, error) {
 		kgo.DisableAutoCommit(),
 		kgo.RebalanceTimeout(m.RevokeTimeout+beyondRevoke),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()), kgo.AdjustFetchOffsetsFn(m.begin),
+		kgo.OnOffsetsFetched(func(_ context.Context, _ *kgo.Client, r *kmsg.OffsetFetchResponse) error {
+			m.answer.Store(r)
+			return nil
+		}),
 		kgo.OnPartitionsAssigned(m.assigned), kgo.OnPartitionsRevoked(m.revoked), kgo.OnPartitionsLost(m.lost),
 	)
 	if m.InstanceID != "" {

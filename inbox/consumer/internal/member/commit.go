@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/wait"
+	"github.com/postrider/postrider/internal/offsetmeta"
 )
 
 // commitTimeout bounds one offset commit.
@@ -19,7 +19,17 @@ const commitTimeout = 10 * time.Second
 
 // commitOften commits offsets while the consumer reads.
 func (m *Member) commitOften(ctx context.Context) {
-	for !wait.For(ctx.Done(), m.CommitInterval) {
+	ticks := time.NewTicker(m.CommitInterval)
+	defer ticks.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.saves: // Otherwise an offset could take two intervals.
+			m.commit(ctx, m.Owned())
+			continue
+		case <-ticks.C:
+		}
 		owned := m.Owned()
 		m.commit(ctx, owned)
 		for _, p := range owned {
@@ -92,9 +102,12 @@ func committed(pending map[TopicPartition]progress, response *kmsg.OffsetCommitR
 	for _, t := range cmp.Or(response, &kmsg.OffsetCommitResponse{}).Topics {
 		for _, answer := range t.Partitions {
 			at := TopicPartition{t.Topic, answer.Partition}
-			if refused := kerr.ErrorForCode(answer.ErrorCode); refused != nil {
+			done, asked := pending[at]
+			switch refused := kerr.ErrorForCode(answer.ErrorCode); {
+			case asked && errors.Is(refused, kerr.OffsetMetadataTooLarge) && done.of.m.shortenMetadata(done):
+			case refused != nil:
 				err = errors.Join(err, fmt.Errorf("%s: %w", at, refused))
-			} else if done, ok := pending[at]; ok {
+			case asked:
 				done.of.locked(func() { done.of.committed, done.of.sent = done.Offset, done.metadata })
 			}
 		}
@@ -102,15 +115,26 @@ func committed(pending map[TopicPartition]progress, response *kmsg.OffsetCommitR
 	return err
 }
 
+// shortenMetadata gives up reports, and marks only if they are refused by themselves. It returns false if neither was sent.
+func (m *Member) shortenMetadata(refused progress) bool {
+	const next = "if you can set offset.metadata.max.bytes, raise it to at least 1024 and restart the consumer"
+	if refused.metadata == offsetmeta.Plain(m.DeadLetterTopic) {
+		return false
+	}
+	if !m.reportsRefused.Swap(true) {
+		m.Log.Warn("the brokers refuse long offset metadata, so operators will not see why events wait", "next", next+"; otherwise find the reasons in this log")
+	}
+	if !refused.reports && !m.marksRefused.Swap(true) {
+		m.Log.Warn("the brokers refuse the offsets' marks, so a database that is restored while the consumer is stopped misses events", "next", next)
+	}
+	return true
+}
+
 // reportCommit shows the outcome of a commit on the health board and in the log.
 func (m *Member) reportCommit(ctx context.Context, err error) {
 	switch {
 	case err == nil:
 		m.Health.Clear(problemOffsets)
-	case errors.Is(err, kerr.OffsetMetadataTooLarge) && !m.reportsRefused.Swap(true):
-		m.Log.Warn("the brokers refuse long offset metadata, so operators will not see why events wait",
-			"next", "if you can set offset.metadata.max.bytes, raise it to at least 1024 and restart the consumer; "+
-				"otherwise find the reasons in this log")
 	case ctx.Err() != nil && errors.Is(err, context.Canceled): // The member is stopping, and commits once more.
 	case m.Health.Report(problemOffsets, fmt.Errorf("commit offsets: %w", err)):
 		m.Log.Warn("offset commit failed; retrying with the next commit, applied events are unaffected", "error", err)

@@ -23,6 +23,7 @@ const (
 func (m *Member) drain() {
 	all := m.Owned()
 	m.quiesce(all, m.ShutdownTimeout)
+	m.saveLast(context.Background(), all)
 	ctx, cancel := context.WithTimeout(context.Background(), lastCommitTimeout)
 	defer cancel()
 	m.commit(ctx, all)

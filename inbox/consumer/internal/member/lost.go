@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer/internal/wait"
 	"github.com/postrider/postrider/internal/kafkatool"
+	"github.com/postrider/postrider/internal/shellquote"
 )
 
 // checkTruncation applies Options.OffsetLost when a new leader lacks records that were already read. The client has
@@ -41,52 +42,60 @@ func (p *Partition) rewind(to int64) {
 func (m *Member) offsetLost(err error, reused bool, lost []TopicPartition, target ...string) error {
 	var first string
 	if reused {
-		first = "\nif events are identified by offset, first see docs/consume/inbox.md#event-ids, or new ones are dropped as duplicates"
+		first = "if events are identified by offset, first see docs/consume/inbox.md#event-ids, or new ones are dropped as duplicates\n"
 	}
 	var args []string
 	for _, at := range lost {
 		args = append(args, "--topic", fmt.Sprint(at.Topic, ":", at.Partition))
 	}
 	reset := kafkatool.ResetOffsets(m.client.Load(), m.Group, append(args, target...)...)
-	return fmt.Errorf("read as group %s: %w%s\nto continue without the lost records, run this while the group has no members: %s\n"+
-		"events that their outbox still has can be replayed from there; see docs/runbook.md#when-a-consumers-offset-is-lost\n"+
-		"to also accept every later loss, set Options.OffsetLost to ContinueOnLoss", m.Group, err, first, reset)
+	return m.withRemedies(err, first+"to continue without the lost records, run this while the group has no members: "+reset)
 }
 
-// lostAt applies Options.OffsetLost to an offset outside the bounds, and returns where to continue. Its remedy covers all
-// of the lost partitions, so that an operator does not meet them one by one.
-func (m *Member) lostAt(at TopicPartition, offset int64, b bounds, lost ...TopicPartition) (int64, error) {
-	err := fmt.Errorf("%s: offset %d no longer exists, oldest is %d: %d messages are gone, including any transaction markers and events that were already applied", at, offset, b.start, b.start-offset)
+func (m *Member) withRemedies(err error, first string) error {
+	return fmt.Errorf("read as group %s: %w\n%s\n"+
+		"events that their outbox still has can be replayed from there; see docs/runbook.md#when-a-consumers-offset-is-lost\n"+
+		"to also accept every later loss, set Options.OffsetLost to ContinueOnLoss", m.Group, err, first)
+}
+
+// describeLoss describes an offset outside the bounds.
+func describeLoss(at TopicPartition, offset int64, b bounds) error {
 	if offset > b.end {
-		err = fmt.Errorf("%s: offset %d does not exist, the partition ends at %d: it was truncated or recreated", at, offset, b.end)
+		return fmt.Errorf("%s: offset %d does not exist, the partition ends at %d: it was truncated or recreated", at, offset, b.end)
 	}
+	return fmt.Errorf("%s: offset %d no longer exists, oldest is %d: %d messages are gone, including any transaction markers and events that were already applied", at, offset, b.start, b.start-offset)
+}
+
+// outOfRange adds the remedies. They cover all of the lost partitions, so that an operator does not meet them one by one.
+func (m *Member) outOfRange(at TopicPartition, offset int64, b bounds, lost ...TopicPartition) error {
+	if err := describeLoss(at, offset, b); offset > b.end || !m.IsSource(at.Topic) {
+		return m.offsetLost(err, offset > b.end, lost, "--to-earliest")
+	}
+	return m.withRemedies(describeLoss(at, offset, b), "to continue without the lost records, run: postrider inbox resume --group "+shellquote.Word(m.Group))
+}
+
+// lostAt applies Options.OffsetLost to an offset outside the bounds, and returns where to continue.
+func (m *Member) lostAt(at TopicPartition, offset int64, b bounds, lost ...TopicPartition) (int64, error) {
 	if m.ContinueOnLoss {
 		m.Log.Error("the group's offset is lost; continuing from the oldest record", "topic", at.Topic,
-			"partition", at.Partition, "offset", offset, "oldest", b.start, "error", err)
+			"partition", at.Partition, "offset", offset, "oldest", b.start, "error", describeLoss(at, offset, b))
 		return b.start, nil
 	}
-	err = m.offsetLost(err, offset > b.end, lost, "--to-earliest")
+	err := m.outOfRange(at, offset, b, lost...)
 	m.Fail(err)
 	return 0, err
 }
 
-// recoverOffset handles a fetch that was out of range. The partition stays paused until it has a new position.
+// recoverOffset handles a fetch that was out of range. The partition stays paused until its bounds are known.
 func (p *Partition) recoverOffset(resumeLater func()) {
 	for n := 1; ; n++ {
+		var next int64
+		p.locked(func() { next = p.queue.Expected() })
 		known, err := p.m.listBounds(p.Ctx, []TopicPartition{p.At})
 		if b, listed := known[p.At]; listed {
-			var start int64
-			p.locked(func() { start = p.queue.Expected() })
-			if start < 0 { // The group has no offset yet.
-				start = b.start
-			} else if !b.contain(start) {
-				if start, err = p.m.lostAt(p.At, start, b, p.At); err != nil {
-					return
-				}
-				p.locked(func() { p.rewind(start) })
+			if p.moveInto(b, next) {
+				resumeLater()
 			}
-			p.m.client.Load().SetOffsets(map[string]map[int32]kgo.EpochOffset{p.At.Topic: {p.At.Partition: {Epoch: -1, Offset: start}}})
-			resumeLater()
 			return
 		}
 		p.log.Error("cannot look up the oldest offset", "error", err)
@@ -94,4 +103,28 @@ func (p *Partition) recoverOffset(resumeLater func()) {
 			return
 		}
 	}
+}
+
+// moveInto takes the offset that was expected before the bounds were listed. It returns false if the consumer stops instead.
+func (p *Partition) moveInto(b bounds, next int64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.fetched = true
+	switch s := p.standing; {
+	case next != p.queue.Expected(): // It has moved meanwhile.
+	case s != nil && (s.held || next < b.start): // The next round decides.
+		s.log = &b
+		return true
+	case next < 0: // The group has no offset yet.
+		p.queue.StartAt(b.start)
+	case !b.contain(next):
+		if _, err := p.m.lostAt(p.At, next, b, p.At); err != nil {
+			return false
+		} else if next > b.end {
+			p.rewind(b.start)
+		}
+		p.queue.SkipTo(b.start)
+	}
+	p.seek()
+	return true
 }

@@ -1,19 +1,22 @@
 // Package member is the Kafka side of a consumer: it polls, takes part in rebalances and commits offsets. It keeps a
-// keyqueue for each partition, and hands what is ready to an Applier. It knows no database and decodes no event.
+// keyqueue for each partition, and hands what is ready to an Applier. It decodes no event, and of the database it knows
+// only the group's positions.
 //
 // # Invariants
 //
 //  1. The only offset that is committed is the queue's, so it never passes a record that the Applier has not marked done.
-//     The exception is 0, for a recreated topic (reset.go).
+//     The exception is 0, for a recreated topic (reset.go). Where positions are kept, it has first been saved (save.go).
 //  2. A Partition is one assignment. No record that was fetched for it reaches a later one (poll.go).
 //  3. A revoked partition starts no new work, and commits before the group moves on. A lost one commits nothing.
 //  4. Polling never waits for a handler. A partition that has filled its share of the buffer is paused instead.
 //  5. Records that are gone unread are never passed over in silence (lost.go, recreated.go).
+//  6. Handlers run only from an offset that the database has reached, as read since it last failed to answer (position.go).
 //
 // # Goroutines
 //
-// Each client has four loops: poll, commitOften, reportWaits and watchKafka. Its own goroutine runs the rebalance callbacks.
-// A partition has up to Concurrency workers while it has work. No goroutine holds the mutexes of two partitions.
+// Each client has five loops: poll, keepPositions, commitOften, reportWaits and watchKafka. Its own goroutine runs the
+// rebalance callbacks. A partition has up to Concurrency workers while it has work. No goroutine holds the mutexes of two
+// partitions.
 package member
 
 import (
@@ -26,10 +29,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/inbox/consumer/internal/health"
 	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
 	"github.com/postrider/postrider/inbox/consumer/internal/wait"
+	"github.com/postrider/postrider/internal/position"
 )
 
 // Applier does the work on the records. Its methods are called concurrently.
@@ -42,6 +47,10 @@ type Applier interface {
 	Acquire(stop <-chan struct{}) (release func())
 	// Apply works on a batch. An item that it does not mark as done comes again when it is due.
 	Apply([]Run)
+	// Connect calls a round with a connection that commits each statement, and reports its failure.
+	Connect(context.Context, func(context.Context, position.Database) error)
+	// Restarted says that the database may have lost what it had of a topic. It must not block.
+	Restarted(topic string)
 }
 
 // Config describes a member. Fields without a comment follow from consumer.Options.
@@ -59,6 +68,7 @@ type Config struct {
 	PipelineDepth                                              int // It is 1 without a pipeline.
 	CommitInterval, RevokeTimeout, ShutdownTimeout, StallAfter time.Duration
 
+	Positions *position.Table // It is nil under ContinueOnLoss.
 	Backoff   keyqueue.Backoff
 	Applier   Applier
 	Health    *health.Board
@@ -102,9 +112,15 @@ type Member struct {
 	advanced       atomic.Bool // An event of any partition has finished since the last survey.
 	pausedAt       atomic.Pointer[time.Time]
 	reportsRefused atomic.Bool // The brokers allow less metadata than a report needs.
+	marksRefused   atomic.Bool // They do not even allow a mark.
 
-	commits, oversized chan struct{} // Each admits one goroutine at a time.
-	fatal              chan error
+	answer     atomic.Pointer[kmsg.OffsetFetchResponse] // The offsets of the assignment that is beginning.
+	seeks      atomic.Bool                              // A partition waits for applySeeks.
+	hasStarted atomic.Bool                              // A partition has started since the last tick of the rounds.
+
+	commits, rounds, oversized chan struct{} // Each admits one goroutine at a time.
+	assignments, saves         chan struct{} // They call for a round, and for a commit.
+	fatal                      chan error
 
 	mu    sync.Mutex
 	parts map[TopicPartition]*Partition
@@ -116,6 +132,7 @@ func New(c Config) *Member {
 		Config: c, patterns: patternsOf(c.Topics, c.Kafka), parts: map[TopicPartition]*Partition{}, fatal: make(chan error, 1),
 		topicIDs: &topicIDs{known: map[string][][16]byte{}, owned: map[string][]*Partition{}},
 		commits:  make(chan struct{}, 1), oversized: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
+		rounds: make(chan struct{}, 1), assignments: make(chan struct{}, 1), saves: make(chan struct{}, 1),
 	}
 }
 
@@ -146,6 +163,7 @@ func (m *Member) session(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() { m.watchKafka(reading); stop() })
 	loops.Go(func() { m.poll(reading) })
+	loops.Go(func() { m.keepPositions(reading) })
 	loops.Go(func() { m.commitOften(reading) })
 	loops.Go(func() { m.reportWaits(reading) })
 	loops.Go(func() { m.OnSession(reading, client) })

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -30,12 +31,13 @@ const askStart, askEnd = -2, -1
 var errStopping = errors.New("the consumer is stopping")
 
 // begin decides where each newly assigned partition is read from: at the group's offset if that still exists, and
-// otherwise as Options.Start and Options.OffsetLost say. The client calls it before the first fetch.
+// otherwise as Options.Start and Options.OffsetLost say. The client calls it before the first fetch. A partition with a
+// position may yet start elsewhere (position.go).
 //
 // A partition whose leader does not list its bounds keeps the client's position, and delays no other. If its offset is
 // lost, the first fetch shows that.
 func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-	ids := m.currentIDs(ctx, from) // They come first, so that the bounds cannot be those of an older topic.
+	ids := m.currentIDs(ctx, slices.Collect(maps.Keys(from))) // They come first, so that the bounds cannot be those of an older topic.
 	var assigned []TopicPartition
 	for topic, partitions := range from {
 		for n := range partitions {
@@ -52,7 +54,7 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 	lost := slices.DeleteFunc(slices.Clone(assigned), func(at TopicPartition) bool {
 		b, listed := known[at]
 		committed := from[at.Topic][at.Partition].EpochOffset().Offset
-		return !listed || committed < 0 || b.contain(committed)
+		return !listed || committed < 0 || b.contain(committed) || m.IsSource(at.Topic)
 	})
 	read := sync.OnceValues(func() (map[string]int64, error) { return m.committedSums(ctx, m.Topics) })
 	var skipping []string
@@ -60,10 +62,15 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 	for _, at := range assigned {
 		topic, committed := at.Topic, from[at.Topic][at.Partition].EpochOffset().Offset
 		b, listed := known[at]
-		start := b.start
+		start, p := b.start, m.partition(at)
+		o := origin{offset: committed, answer: m.answer.Load()}
+		if o.topicID, o.hasID = ids[topic]; listed {
+			o.log = &b
+		}
 		switch {
 		case committed >= 0 && (!listed || b.contain(committed)):
 			start = committed
+		case committed >= 0 && m.Positions != nil && m.IsSource(topic): // Its row decides.
 		case committed >= 0:
 			var err error
 			if start, err = m.lostAt(at, committed, b, lost...); err != nil {
@@ -80,23 +87,27 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 			if !listed { // Later it would count as new, and be read from its start.
 				return nil, fmt.Errorf("find the latest offset of %s: %w", at, unknown)
 			}
-			start = b.stable
+			start, o.offset, o.latest = b.stable, b.stable, true
 			skipping = append(skipping, fmt.Sprintf("%s from offset %d", at, start))
 		}
 		if !listed && committed < 0 {
-			continue
-		}
-		if start != committed { // Otherwise it keeps its leader epoch.
+			start = -1
+		} else if start != committed { // Otherwise it keeps its leader epoch.
 			from[topic][at.Partition] = kgo.NewOffset().At(start)
 		}
-		if p := m.partition(at); p != nil {
-			begun = append(begun, func() { p.begin(ids[topic], from[topic][at.Partition].EpochOffset(), committed, max(start, b.end)) })
+		if p != nil {
+			begun = append(begun, func() {
+				if start >= 0 {
+					p.begin(o.topicID, from[topic][at.Partition].EpochOffset(), committed, max(start, b.end))
+				}
+				p.track(o)
+			})
 		}
 	}
 	for _, begin := range begun {
 		begin()
 	}
-	if len(skipping) > 0 {
+	if signal(m.assignments); len(skipping) > 0 {
 		slices.Sort(skipping)
 		m.Log.Warn("no committed offsets; starting at the latest offset (Options.Start), so this group "+
 			"will never read the existing records", "partitions", skipping)
@@ -108,7 +119,9 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 func (p *Partition) begin(topicID [16]byte, start kgo.EpochOffset, committed, end int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.queue.StartAt(start.Offset)
+	if p.queue.StartAt(start.Offset); p.standing != nil {
+		p.standing.fetched = start.Offset
+	}
 	if p.topicID, p.end = topicID, end; start.Offset == committed {
 		p.committed, p.epoch = committed, start.Epoch // A report may commit the same offset again.
 	}

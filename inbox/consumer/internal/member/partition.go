@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
 	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/position"
 )
 
 // TopicPartition names a partition.
@@ -36,6 +38,7 @@ type Partition struct {
 	log          *slog.Logger
 	cancel       context.CancelFunc
 	closed, idle chan struct{} // They are closed when no work may start, and when all work has then ended.
+	doubts       atomic.Int64  // How often it has been held. It changes under mu.
 
 	mu                sync.Mutex
 	queue             *keyqueue.Queue
@@ -48,6 +51,8 @@ type Partition struct {
 	newTopicID        [16]byte // The id of the topic that has replaced it, or zero.
 	end, committed    int64
 	epoch             int32
+	fetched, seeking  bool      // The client has fetched it, and must yet go to the offset that the queue expects.
+	standing          *standing // It is nil if the partition has no position.
 
 	report   offsetmeta.Report // What its offset is to carry.
 	sent     string            // The metadata that Kafka has, or "" if it must be committed.
@@ -63,8 +68,12 @@ func newPartition(m *Member, at TopicPartition) *Partition {
 		At: at, Ctx: ctx, m: m, cancel: cancel, log: m.Log.With("topic", at.Topic, "partition", at.Partition),
 		queue: keyqueue.New(m.KeylessUnordered), committed: -1, epoch: -1, closed: make(chan struct{}), idle: make(chan struct{}),
 	}
-	if !p.namesDeadLetterTopic() { // Other metadata is not worth a commit of its own.
-		p.sent = p.metadata()
+	if m.Positions != nil && m.IsSource(at.Topic) {
+		p.standing = &standing{held: true, fetched: position.None, saved: position.None, row: position.None, needs: position.None}
+	}
+	// Only a dead-letter topic with a name of its own is worth a commit, so that tools find it.
+	if at.Partition != 0 || m.DeadLetterTopic == "" || m.DeadLetterTopic == m.Group+".dead" {
+		p.sent = offsetmeta.Plain(m.DeadLetterTopic)
 	}
 	p.timer = time.AfterFunc(time.Hour, func() { p.locked(p.startWorkers) })
 	return p
@@ -86,7 +95,10 @@ func (p *Partition) prepare() {
 func (p *Partition) push(records []*kgo.Record, end int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.end, p.fetchErrors = end, 0; p.closing {
+	if p.end, p.fetchErrors, p.fetched = end, 0, true; p.closing {
+		return
+	} else if p.seeking {
+		p.m.seeks.Store(true)
 		return
 	}
 	for _, r := range records {
@@ -122,6 +134,7 @@ func (p *Partition) close() <-chan struct{} {
 type progress struct {
 	kgo.EpochOffset
 	metadata   string
+	reports    bool // The metadata has a report.
 	newTopicID [16]byte
 	of         *Partition
 }
@@ -130,14 +143,23 @@ type progress struct {
 func (p *Partition) progress() (progress, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	offset, metadata := p.queue.Offset(), p.metadata()
-	if p.newTopicID != [16]byte{} { // A fetch or an assignment that was under way may still bring an offset of the old topic.
+	offset, reports := p.queue.Offset(), p.report.Partitions != nil && !p.closing && !p.m.reportsRefused.Load()
+	switch s := p.standing; {
+	case p.newTopicID != [16]byte{}: // A fetch or an assignment that was under way may still bring an offset of the old topic.
 		offset = 0
+	case s == nil:
+	case !s.started && (!reports || s.name == position.Row{}):
+		return progress{}, false
+	case s.saved == position.None: // A report needs an offset. With the mark, the log's start means the same as none.
+		offset = cmp.Or(s.log, &anyBounds).start
+	default:
+		offset = s.saved
 	}
+	metadata := p.metadata(offset, reports)
 	if metadata != p.sent {
 		p.sent = "" // A commit can take effect without an answer.
 	}
-	return progress{kgo.EpochOffset{Epoch: p.epoch, Offset: offset}, metadata, p.newTopicID, p}, offset >= 0 && (offset != p.committed || p.sent == "")
+	return progress{kgo.EpochOffset{Epoch: p.epoch, Offset: offset}, metadata, reports, p.newTopicID, p}, offset >= 0 && (offset != p.committed || p.sent == "")
 }
 
 // Status is consumer.PartitionStatus.

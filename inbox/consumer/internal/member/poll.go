@@ -25,10 +25,21 @@ type round struct {
 // partitions do not wait for each other. The client is closed only after it has returned.
 func (m *Member) poll(ctx context.Context) {
 	client := m.client.Load()
+	pause := time.Second // It doubles, because a seek interrupts the fetch that would confirm it.
+	seekAgain := time.AfterFunc(time.Hour, m.wakeToSeek)
+	defer seekAgain.Stop()
 	for ctx.Err() == nil {
 		waiting, stop := context.WithCancel(ctx)
 		r := &round{stop: stop, done: make(chan struct{})}
 		m.round.Store(r)
+		switch {
+		case !m.seeks.Swap(false):
+		case m.applySeeks(client):
+			seekAgain.Reset(pause)
+			pause = min(2*pause, time.Minute)
+		default:
+			pause = time.Second
+		}
 		fetches := client.PollRecords(waiting, maxPoll)
 		m.distribute(fetches, waiting.Err())
 		close(r.done)

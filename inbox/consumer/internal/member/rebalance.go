@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/inbox/consumer/internal/health"
 	"github.com/postrider/postrider/inbox/consumer/internal/wait"
 )
 
@@ -58,6 +59,7 @@ func (m *Member) revoked(ctx context.Context, _ *kgo.Client, gone map[string][]i
 		m.Log.Info("partitions revoked", "partitions", rangesOf(gone))
 		m.interruptPoll()
 		m.quiesce(leaving, m.RevokeTimeout)
+		m.saveLast(ctx, leaving)
 		m.commit(ctx, leaving)
 		m.forget(leaving)
 	}
@@ -119,6 +121,9 @@ func (m *Member) forget(leaving []*Partition) {
 			delete(m.parts, p.At)
 		}
 		m.Health.Clear(problemFetch(p.At), problemStalled(p.At))
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Values(m.parts)), func(p *Partition) bool { return p.standing != nil }) {
+		m.Health.Clear(health.Positions) // No round is left to clear it.
 	}
 	m.partitions.Store(int64(len(m.parts)))
 }

@@ -3,12 +3,10 @@ package member
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -65,13 +63,15 @@ func (m *Member) findRecreated(topics []kmsg.MetadataResponseTopic) {
 }
 
 // currentIDs returns the ids of topics. It leaves out those that Kafka does not tell promptly, because a rebalance waits for it.
-func (m *Member) currentIDs(ctx context.Context, of map[string]map[int32]kgo.Offset) map[string][16]byte {
+func (m *Member) currentIDs(ctx context.Context, names []string) map[string][16]byte {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	topics, _ := m.describeTopics(ctx, slices.Collect(maps.Keys(of)))
+	topics, _ := m.describeTopics(ctx, names)
 	ids := map[string][16]byte{}
 	for _, t := range topics {
-		ids[*t.Topic] = t.TopicID
+		if t.ErrorCode == 0 {
+			ids[*t.Topic] = t.TopicID
+		}
 	}
 	return ids
 }

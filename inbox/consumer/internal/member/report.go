@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/inbox/consumer/internal/wait"
 	"github.com/postrider/postrider/internal/consumerlink"
 	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/position"
 )
 
 const (
@@ -27,17 +28,14 @@ func tick() time.Duration { return consumerlink.MinStall / 30 }
 // reportWaits puts what the partitions are waiting for into their offsets' metadata. It sends nothing while they advance.
 func (m *Member) reportWaits(ctx context.Context) {
 	for !wait.For(ctx.Done(), tick()) {
-		now, owned, advanced := time.Now(), m.Owned(), m.advanced.Swap(false)
-		slices.SortFunc(owned, func(a, b *Partition) int { return cmp.Compare(a.At.Partition, b.At.Partition) })
-		carried := map[*Partition][]offsetmeta.Partition{}
-		for _, p := range owned {
+		now, advanced := time.Now(), m.advanced.Swap(false)
+		changed := slices.DeleteFunc(m.Owned(), func(p *Partition) bool {
 			p.trackStarvation(now, advanced)
 			if state, standing := p.survey(now); standing && !m.reportsRefused.Load() {
-				carrier := p.carrier(owned)
-				carried[carrier] = append(carried[carrier], state)
+				return !p.setReport(now, []offsetmeta.Partition{state})
 			}
-		}
-		changed := slices.DeleteFunc(owned, func(p *Partition) bool { return !p.setReport(now, carried[p]) })
+			return !p.setReport(now, nil)
+		})
 		if len(changed) > 0 {
 			m.commit(ctx, changed)
 		}
@@ -49,8 +47,8 @@ func (m *Member) reportWaits(ctx context.Context) {
 func (p *Partition) trackStarvation(now time.Time, advanced bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	needsPool := p.prepared || p.m.Health.Count(health.Pool) > 0 // Otherwise it waits for the database itself.
-	if advanced || !needsPool || p.busy > 0 || p.queue.Ready() == 0 || p.m.PausedAt() != nil {
+	needsPool := p.prepared && !p.held() || p.m.Health.Count(health.Pool) > 0 // Otherwise it waits for the database itself.
+	if advanced || !needsPool && p.m.Health.Count(health.Positions) == 0 || p.busy > 0 || p.queue.Ready() == 0 || p.m.PausedAt() != nil {
 		p.starved = time.Time{}
 	} else if p.starved.IsZero() {
 		p.starved = now
@@ -70,8 +68,12 @@ func (p *Partition) survey(now time.Time) (state offsetmeta.Partition, standing 
 		return state, true
 	}
 	events := p.queue.Waits(now, waitTicks*tick())
-	if !p.starved.IsZero() && now.Sub(p.starved) >= p.m.StallAfter {
-		if first, found := p.queue.Starved(p.starved); found {
+	kind, after := offsetmeta.Pool, p.m.StallAfter
+	if p.held() && p.m.Health.Count(health.Positions) > 0 {
+		kind, after = offsetmeta.Database, waitTicks*tick()
+	}
+	if !p.starved.IsZero() && now.Sub(p.starved) >= after {
+		if first, found := p.queue.Starved(p.starved, kind); found {
 			events = append(events, first)
 		}
 	}
@@ -94,26 +96,6 @@ func (p *Partition) survey(now time.Time) (state offsetmeta.Partition, standing 
 	return state, len(events) > 0 || now.Sub(p.moved) >= standTicks*tick()
 }
 
-// namesDeadLetterTopic reports whether the partition's offset must never carry a report. Released tools find a dead-letter
-// topic with a name of its own only in plain metadata, and a console looks for that only in its outbox's topics.
-func (p *Partition) namesDeadLetterTopic() bool {
-	m := p.m
-	return p.At.Partition == 0 && m.DeadLetterTopic != "" && m.DeadLetterTopic != m.Group+".dead" && m.IsSource(p.At.Topic)
-}
-
-// carrier returns the partition whose offset can carry this one's report, or nil if the member has none.
-func (p *Partition) carrier(owned []*Partition) *Partition {
-	if !p.namesDeadLetterTopic() {
-		return p
-	}
-	for _, other := range owned {
-		if other != p && other.At.Topic == p.At.Topic {
-			return other
-		}
-	}
-	return nil
-}
-
 // setReport replaces the partition's report if it has changed or is due to be repeated, and reports whether it did.
 func (p *Partition) setReport(now time.Time, states []offsetmeta.Partition) bool {
 	p.mu.Lock()
@@ -125,12 +107,18 @@ func (p *Partition) setReport(now time.Time, states []offsetmeta.Partition) bool
 	return true
 }
 
-// metadata returns what to commit with the offset. A report does not outlast its owner. p.mu is held.
-func (p *Partition) metadata() string {
-	if p.report.Partitions == nil || p.closing || p.m.reportsRefused.Load() {
-		return offsetmeta.Plain(p.m.DeadLetterTopic)
+// metadata returns what to commit with an offset. p.mu is held.
+func (p *Partition) metadata(offset int64, reports bool) string {
+	r := offsetmeta.Report{DeadLetterTopic: p.m.DeadLetterTopic}
+	if reports {
+		r = p.report
 	}
-	return p.report.Encode()
+	if s := p.standing; s != nil && s.mark == position.Saved && !p.m.marksRefused.Load() {
+		r = r.Marked(offset, cmp.Or(p.newTopicID, p.topicID))
+	} else if !reports {
+		return offsetmeta.Plain(r.DeadLetterTopic)
+	}
+	return r.Encode()
 }
 
 // Overdue returns how many keys of a topic have waited for one event for StallAfter or longer.

@@ -9,11 +9,14 @@ import (
 // Run is a sequence of items of one key. The runs of one partition are adjacent in a batch.
 type Run struct {
 	keyqueue.Run
-	From *Partition
+	From   *Partition
+	Doubts int64 // See Partition.Trusts.
 }
 
 // mayStart reports whether the partition may hand out work. p.mu is held.
-func (p *Partition) mayStart() bool { return p.prepared && !p.closing && p.m.PausedAt() == nil }
+func (p *Partition) mayStart() bool {
+	return p.prepared && !p.held() && !p.closing && p.m.PausedAt() == nil
+}
 
 // startWorkers starts goroutines for the keys that are ready, and a timer for the others. p.mu is held.
 func (p *Partition) startWorkers() {
@@ -88,7 +91,7 @@ func (p *Partition) take(batch []Run, items, keys int) []Run {
 	}
 	runs := p.queue.Take(items, keys, len(batch) > 0)
 	for _, r := range runs {
-		batch = append(batch, Run{r, p})
+		batch = append(batch, Run{r, p, p.doubts.Load()})
 	}
 	p.busy += min(len(runs), 1)
 	return batch

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"fmt"
 	"log/slog"
 	"math"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer/internal/health"
 	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/internal/failure"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -210,4 +212,36 @@ func (p *Pool) dropIdle(ctx context.Context) {
 		}
 		cancel()
 	}
+}
+
+// Borrow lends a connection for statements that need no transaction. Nothing waits for them, so it is no active attempt.
+func (p *Pool) Borrow(parent context.Context, f func(context.Context, *sql.Conn) error) failure.Attempt {
+	// On SQLite it waits for any handler's write lock, so it must not hold the connection that the handler may need next.
+	if _, size := p.usage(); size > 1 && p.Dialect == outbox.SQLite {
+		release := p.Acquire(parent.Done())
+		if release == nil {
+			return failure.Attempt{Err: failure.ErrPoolFull}
+		}
+		defer release()
+	}
+	ctx, cancel := context.WithTimeout(parent, ownTimeout)
+	defer cancel()
+	wasFull := p.full()
+	conn, err := p.DB.Conn(ctx)
+	if err == nil {
+		err = f(ctx, conn)
+		_ = conn.Close()
+	}
+	switch {
+	case err == nil || ctx.Err() == nil:
+	case conn == nil && (wasFull || p.full()):
+		err = failure.ErrPoolFull
+	default:
+		err = fmt.Errorf("%w in %s", failure.ErrSilent, ownTimeout)
+	}
+	a := failure.Attempt{Dialect: p.Dialect, Err: err}
+	if a.SuggestsFailover() {
+		p.dropIdle(parent)
+	}
+	return a
 }

@@ -57,7 +57,7 @@ func (p *Pool) Run(parent context.Context, subject Subject, f func(context.Conte
 	watching, stop := context.WithCancel(context.Background())
 	limit := p.StallAfter
 	if subject == nil { // No handler is involved, however slow they may be.
-		limit = 30 * time.Second
+		limit = ownTimeout
 	}
 	defer wait.AfterFunc(limit, func() { t.watch(watching, parent, subject, limit) })()
 	defer stop()

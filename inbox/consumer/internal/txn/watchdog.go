@@ -18,6 +18,8 @@ const (
 	PingTimeout = 2 * time.Second
 	// LockTimeout bounds a probe's wait for one lock.
 	LockTimeout = time.Second
+	// ownTimeout bounds work in which no handler is involved.
+	ownTimeout = 30 * time.Second
 	// connectTimeout leaves a driver time to pass over a silent host in a list.
 	connectTimeout = 15 * time.Second
 	// tooManyConnections shows that a server is alive, even if pgx joins it with the network error of another address.

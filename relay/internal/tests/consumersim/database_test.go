@@ -38,12 +38,19 @@ type base struct {
 	w      *world
 	dead   atomic.Bool
 	exited <-chan struct{}
+
+	dsn     string
+	refuses func(query string) error      // It may be nil.
+	frozen  atomic.Pointer[chan struct{}] // Nothing begins until it is closed.
+	cuts    atomic.Int64                  // Each breaks the connections that are open.
 }
 
-var errBroken = errors.New("the connection to the database broke")
+func (b *base) cut() { b.cuts.Add(1) }
+
+var errBroken, errLocked = errors.New("the connection to the database broke"), errors.New("database is locked")
 
 func (w *world) open() (*sql.DB, *base) {
-	b := &base{w: w}
+	b := &base{w: w, dsn: w.dsn}
 	return sql.OpenDB(b), b
 }
 
@@ -53,24 +60,39 @@ func (b *base) Connect(context.Context) (driver.Conn, error) {
 	if b.dead.Load() {
 		return nil, errRefused
 	}
-	c, err := b.Driver().Open(b.w.dsn)
+	c, err := b.Driver().Open(b.dsn)
 	if err != nil {
 		return nil, err
 	}
-	return &session{c, b}, nil
+	return &session{Conn: c, b: b, cuts: b.cuts.Load()}, nil
 }
 
 // session is a connection whose statements may fail. It is a plain driver.Conn, so that every use passes by here.
 type session struct {
 	driver.Conn
-	b *base
+	b    *base
+	cuts int64
+	open bool // It is in a transaction, which would lock the whole file if it froze.
 }
 
-func (s *session) fails() bool { return s.b.dead.Load() || s.b.w.draw(s.b.w.failRate) }
+func (s *session) fails() bool {
+	if frozen := s.b.frozen.Load(); frozen != nil && !s.open {
+		<-*frozen
+	}
+	return s.b.dead.Load() || !s.IsValid() || s.b.refuses != nil && s.b.refuses("") != nil || s.b.w.draw(s.b.w.failRate)
+}
+
+// IsValid makes the pool drop a connection that was cut.
+func (s *session) IsValid() bool { return s.cuts == s.b.cuts.Load() }
 
 func (s *session) Prepare(query string) (driver.Stmt, error) {
 	if s.fails() {
 		return nil, errBroken
+	}
+	if s.b.refuses != nil {
+		if err := s.b.refuses(query); err != nil {
+			return nil, err
+		}
 	}
 	return s.Conn.Prepare(query)
 }
@@ -83,6 +105,7 @@ func (s *session) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx
 	if err != nil {
 		return nil, err
 	}
+	s.open = true
 	return &transaction{tx, s, ctx}, nil
 }
 
@@ -100,7 +123,13 @@ type transaction struct {
 	ctx context.Context
 }
 
+func (t *transaction) Rollback() error {
+	t.s.open = false
+	return t.Tx.Rollback()
+}
+
 func (t *transaction) Commit() error {
+	defer func() { t.s.open = false }()
 	w := t.s.b.w
 	if w.draw(w.commitRate/4) && t.ctx.Err() == nil { // The server waits for its standby, for longer than a batch or a rebalance may take.
 		if sleepOr(6*time.Second, t.s.b.exited); t.ctx.Err() != nil {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +59,33 @@ var plantedBugs = []planted{
 	{"lost connections never use an attempt", []change{{"../../internal/failure/failure.go", "h.Disconnects++; ", ""}}},
 }
 
+const positionFile, saveFile, sharedFile = "internal/member/position.go", "internal/member/save.go", "../../internal/position/position.go"
+
+// positionBugs each break one rule of the positions, and TestPositions must see them.
+var positionBugs = []planted{
+	{"position: Kafka's offset is trusted", []change{{sharedFile, "min(offset, row)", "offset"}}},
+	{"position: a marked offset raises the row", []change{{sharedFile, "f.Mark == Unmarked ||", "true ||"}}},
+	{"position: an operator's offset raises no row", []change{{sharedFile, "f.Mark == Unmarked ||", ""}}},
+	{"position: a missing row means the log's start", []change{{sharedFile, " || row == None)", ")"}, {sharedFile, "max(f.LogStart, offset), f.LogStart", "f.LogStart, f.LogStart"}}},
+	{"position: an old topic's offset counts", []change{{"../../internal/offsetmeta/offsetmeta.go", "return position.Stale", "return position.Saved"}}},
+	{"position: a new topic has the old one's row", []change{{sharedFile, "if topicID != [16]byte{} {", "if topicID != topicID {"}}},
+	{"position: offsets have no mark", []change{{"internal/member/report.go", "s != nil && s.mark == position.Saved", "s != nil && s.mark == position.Stale"}}},
+	{"position: unsaved offsets are committed", []change{{"internal/member/partition.go", "\t\toffset = s.saved\n", ""}}},
+	{"position: handlers run before the row is read", []change{{"internal/member/workers.go", " && !p.held()", ""}}},
+	{"position: a restored row is raised", []change{{"../../internal/position/table.go", "s.bind(rises[row].From)", "s.bind(0)"}}},
+	{"position: a lower row goes unnoticed", []change{{positionFile, "case row < max(c.From, c.To):", "case row < position.None:"}}},
+	{"position: an idle member does not look", []change{{saveFile, "_, takesPart := p.claim(); return takesPart", "c, takesPart := p.claim(); return takesPart && (c.To != c.From || c.To < 0 || c.log != nil)"}}},
+	{"position: an outage is forgotten", []change{{"positions.go", "\t\ta.member.Distrust()\n", ""}}},
+	{"position: a lock counts as an outage", []change{{"positions.go", "result.Unanswered()", "result.Err != nil"}}},
+	{"position: a missing row stays missing", []change{{saveFile, "c.To > c.From && c.From == position.None {", "c.To > c.From && c.From == position.None && !p.standing.started {"}}},
+	{"position: no round before a stop", []change{{"internal/member/leave.go", "\tm.saveLast(context.Background(), all)\n", ""}}},
+	{"position: markers are not passed", []change{{"internal/member/client.go", " kgo.KeepControlRecords(),", ""}}},
+	{"position: a gap at the start is passed over", []change{{positionFile, "case row < b.start:", "case row < position.None:"}}},
+	{"position: a gap while running is passed over", []change{{positionFile, "; reached < b.start {", "; reached < 0 {"}}},
+	{"position: records below the row count as lost", []change{{positionFile, "max(p.queue.Expected(), p.standing.row)", "p.queue.Expected()"}}},
+	{"position: the client stays where it is", []change{{"internal/member/seek.go", "\tclient.SetOffsets(detour)\n\tclient.SetOffsets(target)\n", ""}}},
+}
+
 // TestPlantedBugs plants each bug and counts the seeds that the simulation needs to see it.
 //
 //	POSTRIDER_PLANTED   1: all of them; or part of a name
@@ -66,7 +94,11 @@ func TestPlantedBugs(t *testing.T) {
 	if which == "" {
 		t.Skip("set POSTRIDER_PLANTED=1 to plant bugs and see them found (takes minutes)")
 	}
-	for _, bug := range plantedBugs {
+	for i, bug := range slices.Concat(plantedBugs, positionBugs) {
+		test := "TestSimulation$"
+		if i >= len(plantedBugs) {
+			test = "TestPositions$"
+		}
 		if which != "1" && !strings.Contains(bug.name, which) {
 			continue
 		}
@@ -74,7 +106,7 @@ func TestPlantedBugs(t *testing.T) {
 			bin := relaytest.CompileTests(t, source(t), bug.changes, "-tags", "synctests")
 			const most, block = 300, 20
 			for start := 1; start <= most; start += block {
-				if found := search(t, bin, start, block); found != "" {
+				if found := search(t, bin, test, start, block); found != "" {
 					t.Logf("| %s | within %d | %s |", bug.name, start+block-1, found)
 					return
 				}
@@ -87,7 +119,7 @@ func TestPlantedBugs(t *testing.T) {
 // TestPlantedBugs_FitTheSource: a planted bug that no longer fits the source proves nothing, so each text that one
 // replaces stands exactly once.
 func TestPlantedBugs_FitTheSource(t *testing.T) {
-	for _, bug := range plantedBugs {
+	for _, bug := range slices.Concat(plantedBugs, positionBugs) {
 		relaytest.FitsTheSource(t, source(t), bug.changes)
 	}
 }
@@ -101,9 +133,9 @@ func source(t *testing.T) string {
 var promise = regexp.MustCompile(`(P5|K0[35]): [^\n]{0,70}|does not end|ended by itself`)
 
 // search runs a block of seeds and says what was found; "" for nothing.
-func search(t *testing.T, bin string, start, n int) string {
+func search(t *testing.T, bin, test string, start, n int) string {
 	env := []string{fmt.Sprintf("POSTRIDER_SIM_START=%d", start), fmt.Sprintf("POSTRIDER_SIM_SEEDS=%d", n)}
-	out, caught, err := mutation.Run(t.Context(), 2*time.Minute, env, bin, "-test.run", "TestSimulation$", "-test.failfast")
+	out, caught, err := mutation.Run(t.Context(), 2*time.Minute, env, bin, "-test.run", test, "-test.failfast")
 	require.NoError(t, err, "seeds from %d", start)
 	if !caught {
 		return ""

@@ -27,7 +27,11 @@ import (
 //	POSTRIDER_SIM_START   the first; defaults to POSTRIDER_TEST_SEED, or 1
 //	POSTRIDER_SIM_SEED    only this one
 func TestSimulation(t *testing.T) {
-	start, n := environment("POSTRIDER_SIM_START", tier.Seed(t)), environment("POSTRIDER_SIM_SEEDS", tier.Pick[uint64](20, 150))
+	eachSeed(t, tier.Pick[uint64](20, 150), func(t *testing.T, seed uint64) { run(t, newScenario(seed)) })
+}
+
+func eachSeed(t *testing.T, seeds uint64, test func(*testing.T, uint64)) {
+	start, n := environment("POSTRIDER_SIM_START", tier.Seed(t)), environment("POSTRIDER_SIM_SEEDS", seeds)
 	if testing.Short() {
 		n = min(n, 40)
 	}
@@ -37,7 +41,7 @@ func TestSimulation(t *testing.T) {
 	for seed := start; seed < start+n; seed++ {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
-			run(t, newScenario(seed))
+			test(t, seed)
 		})
 	}
 }

@@ -119,14 +119,7 @@ func TestPattern_NamesItsDeadLetterTopicWhilePaused(t *testing.T) {
 	w := small(t, 2, kfake.SeedTopics(1, "failed"))
 	w.start(func(o *consumer.Options) { byPattern("^orders")(o); o.DeadLetterTopic = "failed" }).Pause()
 	w.await("the start", func() bool { return w.committed(w.topic, 0) == 0 && w.committed(w.topic, 1) == 0 })
-	metadata := func(partition int32) string {
-		offsets, err := w.admin.FetchOffsets(t.Context(), w.group)
-		require.NoError(t, err)
-		return offsets[w.topic][partition].Metadata
-	}
-	const plain = "postrider dead-letter-topic=failed"
-	w.await("the report", func() bool { return metadata(1) != plain })
-	require.Equal(t, plain, metadata(0))
+	require.Contains(t, w.awaitMetadata(0, "paused_at"), `"dead_letter_topic":"failed"`)
 }
 
 func TestPattern_ARecreatedTopicStopsAConsumerThatGoesByOffsets(t *testing.T) {

@@ -16,7 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/offsetmeta"
 )
+
+const onlyAMark = `^postrider waiting={"position":\d+,"topic_id":"[0-9a-f]{32}","dead_letter_topic":"g.dead"}$`
 
 func (w *world) metadata(partition int32) string {
 	offsets, _ := w.admin.FetchOffsets(w.t.Context(), w.group)
@@ -74,7 +77,7 @@ func TestWait_ShowsInTheOffsetAndTheGaugeUntilItEnds(t *testing.T) {
 			require.EqualValues(t, 1, w.committed(w.topic, 0))
 
 			fixed.Store(true)
-			require.Equal(t, "postrider dead-letter-topic=g.dead", w.awaitMetadata(0, "dead-letter-topic="))
+			require.Regexp(t, onlyAMark, w.awaitMetadata(0, `"g.dead"}`))
 			w.await("the gauge", func() bool { return blocked.Load() == 0 })
 			w.awaitEffects(6)
 		})
@@ -93,7 +96,7 @@ func TestWait_ForAHandlerThatHangsIsOverdueOnlyAfterSlowHandler(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	require.NotContains(t, w.metadata(0), "overdue")
 	require.NoError(t, r.end())
-	require.Equal(t, "postrider dead-letter-topic=g.dead", w.metadata(0), "a report must not outlast its consumer")
+	require.Regexp(t, onlyAMark, w.metadata(0), "a report must not outlast its consumer")
 }
 
 func TestWait_ForASlowBatchNamesOneEvent(t *testing.T) {
@@ -136,39 +139,42 @@ func TestWait_CostsNoCommitOnceEventsAreApplied(t *testing.T) {
 	w.produce(w.events(0, 0, 3, "a")...)
 	w.start(nil)
 	w.await("the end", func() bool { return w.committed(w.topic, 0) == 3 })
-	w.awaitMetadata(0, "dead-letter-topic=")
+	w.awaitMetadata(0, `"g.dead"}`)
 	var commits atomic.Int64
 	w.cluster.ControlKey(kmsg.OffsetCommit.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) { commits.Add(1); return nil, nil, false })
 	time.Sleep(2 * time.Second)
 	require.Zero(t, commits.Load())
 }
 
-func TestWait_LeavesTheNameOfACustomDeadLetterTopicInTheFirstPartition(t *testing.T) {
+func TestOffsets_NameACustomDeadLetterTopicEvenIfTheyDoNotMove(t *testing.T) {
 	t.Parallel()
-	w := small(t, 2, kfake.SeedTopics(1, "dlq"))
-	w.rewind(w.topic, 0, 0) // Kafka's tools leave no metadata.
-	w.produce(w.event(0, "first", "customer-7", "0"), w.event(1, "second", "customer-7", "0"))
-	w.failKey(returns(errors.New("no")), func(o *consumer.Options) { o.DeadLetterTopic = "dlq" })
-	w.awaitMetadata(1, `"id":"second"`)
-	require.Regexp(t, `"partition":0.*"id":"first".*"partition":1.*"id":"second"`, w.awaitMetadata(1, `"id":"first"`))
-	require.Equal(t, "postrider dead-letter-topic=dlq", w.metadata(0))
+	for _, policy := range []consumer.OffsetLost{consumer.StopOnLoss, consumer.ContinueOnLoss} {
+		w := small(t, 1, kfake.SeedTopics(1, "dlq"))
+		w.rewind(w.topic, 0, 0) // Kafka's tools leave no metadata.
+		w.start(func(o *consumer.Options) { o.DeadLetterTopic, o.OffsetLost = "dlq", policy })
+		report, _ := offsetmeta.Decode(w.awaitMetadata(0, "dlq"))
+		require.Equal(t, "dlq", report.DeadLetterTopic)
+	}
 }
 
 func TestWait_IsNotReportedWhereThatWouldFailCommits(t *testing.T) {
 	t.Parallel()
-	w := small(t, 1)
-	w.cluster.ControlKey(kmsg.OffsetCommit.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
-		w.cluster.KeepControl()
-		topic, response := r.(*kmsg.OffsetCommitRequest).Topics[0], r.ResponseKind().(*kmsg.OffsetCommitResponse)
-		response.Topics = []kmsg.OffsetCommitResponseTopic{{Topic: topic.Topic, TopicID: topic.TopicID,
-			Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: kerr.OffsetMetadataTooLarge.Code}}}}
-		return response, nil, len(*topic.Partitions[0].Metadata) > 50
-	})
-	w.produce(w.events(0, 0, 2, "other", "customer-7")...)
-	r, _ := w.failKey(returns(consumer.RetryAfter(time.Hour, nil)), func(o *consumer.Options) { o.CommitInterval = time.Second })
-	w.await("the warning", func() bool { return len(w.lines("offset.metadata.max.bytes")) == 1 })
-	w.await("the offset", func() bool { return w.committed(w.topic, 0) == 1 })
-	require.NoError(t, r.Ready())
+	for limit, left := range map[int]string{120: onlyAMark, 50: "^postrider dead-letter-topic=g.dead$"} {
+		w := small(t, 1)
+		w.cluster.ControlKey(kmsg.OffsetCommit.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.KeepControl()
+			topic, response := r.(*kmsg.OffsetCommitRequest).Topics[0], r.ResponseKind().(*kmsg.OffsetCommitResponse)
+			response.Topics = []kmsg.OffsetCommitResponseTopic{{Topic: topic.Topic, TopicID: topic.TopicID,
+				Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: kerr.OffsetMetadataTooLarge.Code}}}}
+			return response, nil, len(*topic.Partitions[0].Metadata) > limit
+		})
+		w.produce(w.events(0, 0, 2, "other", "customer-7")...)
+		r, _ := w.failKey(returns(consumer.RetryAfter(time.Hour, nil)), func(o *consumer.Options) { o.CommitInterval = time.Second })
+		w.await("the warning", func() bool { return len(w.lines("will not see why events wait", "offset.metadata.max.bytes")) == 1 })
+		w.await("the offset", func() bool { return w.committed(w.topic, 0) == 1 })
+		require.Regexp(t, left, w.metadata(0))
+		require.NoError(t, r.Ready())
+	}
 }
 
 func TestRetryAfter_WarnsOnlyOfALongWait(t *testing.T) {

@@ -1,0 +1,155 @@
+package consumer
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/inbox/consumer/internal/health"
+	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/position"
+	"github.com/postrider/postrider/outbox"
+)
+
+// positions is the database's side of the member's rounds, which run one at a time.
+type positions struct {
+	*position.Table           // It is nil under ContinueOnLoss.
+	manualCommit    bool      // The pool has autocommit off.
+	failing         time.Time // Since when no round has succeeded, or zero.
+}
+
+// newPositions puts the table beside the parked one.
+func newPositions(o *Options) positions {
+	if o.OffsetLost == ContinueOnLoss {
+		return positions{}
+	}
+	parts, _ := outbox.SplitTable(o.ParkedTable)
+	parts[len(parts)-1] = "inbox_watermarks"
+	for i, part := range parts {
+		parts[i] = o.Dialect.QuoteIdent(part)
+	}
+	return positions{Table: &position.Table{Dialect: o.Dialect, Name: strings.Join(parts, "."), Group: o.Group}}
+}
+
+// checkPositions has the database plan a round's statements, which needs their grants and writes nothing.
+func (a *applier) checkPositions(ctx context.Context) error {
+	table, row := a.positions.Table, position.RowOf("", [16]byte{}, 0)
+	if table == nil {
+		return nil
+	}
+	_, err := table.Read(ctx, a.DB)
+	if err == nil {
+		err = table.Insert(ctx, explaining{a.DB}, map[position.Row]int64{row: 0})
+	}
+	if err == nil {
+		err = table.Raise(ctx, explaining{a.DB}, map[position.Row]position.Rise{row: {To: 1}})
+	}
+	if err != nil {
+		return fmt.Errorf("keep the group's positions in %s: %w\n"+
+			"if the table is missing, run postrider schema apply --only inbox; it belongs in the schema of Options.ParkedTable%s", table.Name, err, a.grant(ctx))
+	}
+	if a.Dialect == outbox.MySQL || a.Dialect == outbox.MariaDB {
+		return a.DB.QueryRowContext(ctx, "SELECT @@autocommit = 0").Scan(&a.positions.manualCommit)
+	}
+	return nil
+}
+
+// grant returns the line of an error that gives the grant for the positions.
+func (a *applier) grant(ctx context.Context) string {
+	var user string
+	if a.Dialect == outbox.SQLite || a.DB.QueryRowContext(ctx, "SELECT CURRENT_USER").Scan(&user) != nil {
+		return ""
+	}
+	grantee := a.Dialect.QuoteIdent(user)
+	if at := strings.LastIndex(user, "@"); at >= 0 && a.Dialect != outbox.Postgres {
+		grantee = a.Dialect.QuoteIdent(user[:at]) + "@" + a.Dialect.QuoteIdent(user[at+1:])
+	}
+	return fmt.Sprintf("\nif a grant is missing, run GRANT SELECT, INSERT, UPDATE ON %s TO %s;", a.positions.Name, grantee)
+}
+
+type explaining struct{ *sql.DB }
+
+func (db explaining) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	rows, err := db.QueryContext(ctx, "EXPLAIN "+query, args...)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() { // Some drivers report an error only with the rows.
+		continue
+	}
+	return nil, rows.Err()
+}
+
+// committing stands in for autocommit.
+type committing struct{ *sql.Conn }
+
+func (c committing) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	result, err := c.Conn.ExecContext(ctx, query, args...)
+	if err == nil {
+		_, err = c.Conn.ExecContext(ctx, "COMMIT")
+	}
+	return result, err
+}
+
+// QueryContext first ends the snapshot of an earlier read.
+func (c committing) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	if _, err := c.Conn.ExecContext(ctx, "COMMIT"); err != nil {
+		return nil, err
+	}
+	return c.Conn.QueryContext(ctx, query, args...)
+}
+
+// Connect runs a round. An outage is reported at once, and a lock or a missing grant once it has lasted.
+func (a *applier) Connect(ctx context.Context, round func(context.Context, position.Database) error) {
+	p := &a.positions
+	result := a.pool.Borrow(ctx, func(ctx context.Context, conn *sql.Conn) error {
+		if !p.manualCommit {
+			return round(ctx, conn)
+		}
+		defer func() { _, _ = conn.ExecContext(ctx, "COMMIT") }()
+		return round(ctx, committing{conn})
+	})
+	if result.Err == nil {
+		p.failing = time.Time{}
+		a.health.Clear(health.Positions)
+		return
+	}
+	if ctx.Err() != nil || errors.Is(result.Err, failure.ErrPoolFull) { // The pool's monitor reports it.
+		return
+	}
+	if p.failing.IsZero() {
+		p.failing = time.Now()
+	}
+	if !a.noticeOutage(ctx, result) && time.Since(p.failing) < a.pool.StallAfter {
+		return
+	}
+	if err := fmt.Errorf("save the group's positions in %s: %w", p.Name, result.Err); a.health.Report(health.Positions, health.Outage(err)) {
+		a.Logger.Error("cannot save the positions; offsets are not committed until that succeeds", "error", err)
+	}
+}
+
+// noticeOutage takes the result of work in which no handler has begun, and reports whether the database did not answer.
+func (a *applier) noticeOutage(ctx context.Context, result failure.Attempt) bool {
+	outage := ctx.Err() == nil && result.Unanswered()
+	if outage {
+		a.member.Distrust()
+	}
+	return outage
+}
+
+// Restarted forgets a topic's parked keys, which a restore can have changed.
+func (a *applier) Restarted(topic string) { a.parkedIn(topic).Expire() }
+
+// checkTrust precedes what must not overtake events that an outage may have undone. It needs the transaction to have begun.
+func (b batch) checkTrust() error {
+	for _, j := range b {
+		if !j.from.Trusts(j.doubts) {
+			return failure.ErrRestarting
+		}
+	}
+	return nil
+}
