@@ -89,10 +89,12 @@ func StableRecords(t testing.TB, seed, topic string, level kgo.IsolationLevel) [
 		}
 		return true
 	}, HangLimit, 5*time.Millisecond, "topic %s has open transactions", topic)
+	starts, err := adm.ListStartOffsets(ctx, topic)
+	require.NoError(t, err)
 	held := make([][]*kgo.Record, len(ends[topic]))
 	from, next := map[int32]kgo.Offset{}, map[int32]int64{}
 	for p, end := range ends[topic] {
-		if end.Offset > 0 {
+		if end.Offset > max(starts[topic][p].Offset, 0) {
 			from[p] = kgo.NewOffset().AtStart()
 			next[p] = end.Offset
 		}
