@@ -1,6 +1,7 @@
 """Gives each test a new database, on the servers that `dev/servers env` names."""
 
 import asyncio
+import logging
 import os
 import subprocess
 import time
@@ -141,6 +142,19 @@ def new_database(tmp_path):
 @pytest.fixture
 def db(request, new_database):
     return new_database(*request.param)
+
+
+@pytest.fixture
+def shop(db, caplog):
+    from service import Shop  # It imports this module.
+
+    caplog.set_level(logging.INFO, "postrider")
+    made = Shop(db)
+    yield made
+    made.release.set()
+    for future in made.admin.delete_topics([made.name, f"{made.name}.dead", f"{made.name}.replay"]).values():
+        future.exception()
+    assert "hush" not in "".join(line.getMessage() for line in caplog.get_records("call"))
 
 
 def until(done, what="a condition"):

@@ -183,9 +183,9 @@ def test_a_report_names_each_kind_of_wait_within_the_brokers_limit():
     w = World()
     w.add(0, *(f"{'é' * 100}{n}-1" for n in range(30)), "last1")
     w.run(lambda event_id: UnknownTypeError() if event_id == "last1" else RetryAfter(timedelta(hours=1)))
-    assert metadata("g", w.backlog.snapshots()[0]) == 'postrider waiting={"dead_letter_topic":"g.dead"}'
+    assert metadata({"position": 0}, w.backlog.snapshots()[0]) == 'postrider waiting={"position":0}'
     w.now = 11
-    text = metadata("g", w.backlog.snapshots()[0])
+    text = metadata({"position": 0}, w.backlog.snapshots()[0])
     [partition] = json.loads(text.removeprefix("postrider waiting="))["partitions"]
     assert (len(text) <= 1024, partition["keys"]) == (True, 31)
     assert {event["kind"] for event in partition["events"]} == {"retry-after", "no-handler"}

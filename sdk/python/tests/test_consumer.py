@@ -1,120 +1,22 @@
 """Both consumers on a real broker. The contract suite in relay/internal/tests/services adds a relay and kills."""
 
 import asyncio
-import json
 import logging
 import threading
 import time
-import uuid
-from contextlib import contextmanager, suppress
 from datetime import timedelta
 
 import confluent_kafka
 import pytest
 from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
-from conftest import ASYNC, needed, on, once_on, until, wide
+from confluent_kafka.admin import NewTopic
+from conftest import ASYNC, on, once_on, until, wide
 from prometheus_client import REGISTRY
-from shop import CASES, Base, Effect, Note, effects
-from sqlalchemy import create_engine
-from sqlalchemy.ext.asyncio import create_async_engine
+from shop import CASES, Note, effects
 
-from postrider import AsyncConsumer, Consumer, Handlers, PermanentError, _member, _workers
+from postrider import Handlers, _fetcher
 
 both = on("postgres", every=False)
-
-
-class Shop:
-    """An event named hang... waits for release, and one named bad... fails for good."""
-
-    def __init__(self, db):
-        self.db, self.name = db.create(Base.metadata), f"py-{uuid.uuid4().hex[:12]}"
-        self.kafka = {"bootstrap.servers": needed("POSTRIDER_TEST_KAFKA")}
-        self.admin = AdminClient(self.kafka)
-        self.producer = confluent_kafka.Producer(self.kafka | {"enable.idempotence": True})
-        self.admin.create_topics([NewTopic(self.name, 3)])[self.name].result()
-        self.release, self.entered, self.handlers = threading.Event(), [], Handlers()
-        self.handlers.on("Noted", Note)(self.handle_async if db.is_async else self.handle)
-
-    def handle(self, session, given):
-        self.entered.append(given.id)
-        if given.id.startswith("bad"):
-            raise PermanentError("hush")
-        session.add(Effect(name=given.id))
-        if given.id.startswith("hang"):
-            self.release.wait()
-
-    async def handle_async(self, session, given):
-        self.entered.append(given.id)
-        if given.id.startswith("bad"):
-            raise PermanentError("hush")
-        session.add(Effect(name=given.id))
-        with suppress(asyncio.CancelledError):  # A careless handler must not count as finished.
-            while given.id.startswith("hang") and not self.release.is_set():
-                await asyncio.sleep(0.01)
-
-    def send(self, partition, *ids, size=0, key=None):
-        for event_id in ids:
-            value = json.dumps({"name": "x" * size})
-            headers = {"event_id": event_id, "event_type": "Noted"}
-            self.producer.produce(self.name, value, key or f"k{partition}", partition=partition, headers=headers)
-        assert self.producer.flush(60) == 0
-
-    @contextmanager
-    def consuming(self, kafka=None, **options):
-        options = {"concurrency": 2, "topics": [self.name], **options, "group": self.name}
-        options["kafka"] = self.kafka | (kafka or {})
-        if not self.db.is_async:
-            engine = create_engine(self.db.url)
-            with Consumer(engine, self.handlers, **options) as consumer:
-                yield consumer
-            engine.dispose()
-            return
-        loop, engine = asyncio.new_event_loop(), create_async_engine(self.db.url)
-        thread = threading.Thread(target=loop.run_forever, daemon=True)
-        thread.start()
-        consumer = AsyncConsumer(engine, self.handlers, **options)
-        try:
-            yield asyncio.run_coroutine_threadsafe(consumer.__aenter__(), loop).result()
-        finally:
-            for step in (consumer.__aexit__(), engine.dispose()):
-                asyncio.run_coroutine_threadsafe(step, loop).result()
-            loop.call_soon_threadsafe(loop.stop)
-            thread.join()
-            loop.close()
-
-    def await_effects(self, *ids):
-        until(lambda: set(ids) <= set(effects(self.db)), f"the effects of {ids[:5]}")
-
-    def offsets(self):
-        listed = self.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(self.name)])[self.name].result()
-        return {p.partition: p.offset for p in listed.topic_partitions if p.topic == self.name}
-
-    def members(self):
-        return len(self.admin.describe_consumer_groups([self.name])[self.name].result().members)
-
-    def dead_letter(self):
-        reader = confluent_kafka.Consumer(self.kafka | {"group.id": "unused", "enable.auto.commit": False})
-        partitions = reader.list_topics(f"{self.name}.dead").topics[f"{self.name}.dead"].partitions
-        reader.assign([TopicPartition(f"{self.name}.dead", n, 0) for n in partitions])
-        message = until(lambda: reader.poll(0.1), "a dead letter")
-        reader.close()
-        return message.value(), {name: value.decode() for name, value in message.headers()}
-
-    def delete_before(self, partition, offset):
-        for future in self.admin.delete_records([TopicPartition(self.name, partition, offset)]).values():
-            future.result()
-
-
-@pytest.fixture
-def shop(db, caplog):
-    caplog.set_level(logging.INFO, "postrider")
-    made = Shop(db)
-    yield made
-    made.release.set()
-    for future in made.admin.delete_topics([made.name, f"{made.name}.dead", f"{made.name}.replay"]).values():
-        future.exception()
-    assert "hush" not in "".join(line.getMessage() for line in caplog.get_records("call"))
 
 
 @on(every=False)
@@ -163,10 +65,9 @@ def test_the_service_is_told_of_each_dead_letter_and_can_count_them(shop, caplog
 
 
 @both
-def test_a_hung_handler_stops_only_its_partition_and_keeps_its_offset_at_shutdown(shop, monkeypatch):
-    monkeypatch.setattr(_workers, "SHUTDOWN_GRACE", 1)
+def test_a_hung_handler_stops_only_its_partition_and_keeps_its_offset_at_shutdown(shop):
     shop.send(0, "before", "hang", "behind")
-    with shop.consuming():
+    with shop.consuming(shutdown_timeout=timedelta(seconds=0.2)):
         until(lambda: "hang" in shop.entered)
         shop.send(1, "b")
         shop.send(2, "c")
@@ -194,14 +95,14 @@ def test_the_status_says_what_a_held_partition_waits_for(shop):
     shop.send(2, "bad", "behind")
     with shop.consuming(on_failure="hold") as consumer:
         [wait] = until(lambda: consumer.status().waiting)
-        until(lambda: shop.offsets() == {2: 0}, "the waiting record's offset")
+        until(lambda: (2, 0) in [(p.partition, p.offset) for p in shop.commits()], "the waiting record's offset")
     assert (wait.topic, wait.partition, wait.offset, wait.event_id) == (shop.name, 2, 0, "bad")
     assert wait.reason == "PermanentError"
 
 
 @once_on("postgres")
 def test_prefetching_is_bounded_and_pausing_loses_and_repeats_nothing(shop, monkeypatch, caplog):
-    monkeypatch.setattr(_member, "_PARTITION_BYTES", 100_000)
+    monkeypatch.setattr(_fetcher, "_PARTITION_BYTES", 100_000)
     ids = ["hang", *(f"a{n}" for n in range(200))]
     shop.send(0, *ids, size=10_000)
     with shop.consuming() as consumer:
@@ -247,7 +148,10 @@ def test_members_that_come_and_go_keep_each_partitions_order(shop, kafka):
         load()
         until(lambda: shop.entered)
         with shop.consuming(kafka) as second:
-            until(lambda: second._poller._member._next or load() or time.sleep(1), "the second member's partitions")
+            until(
+                lambda: second._poller._member._assignment.owned or load() or time.sleep(1),
+                "the second member's partitions",
+            )
             load()
         load()
         shop.await_effects(*(ids[-1] for ids in sent.values()))
@@ -257,14 +161,15 @@ def test_members_that_come_and_go_keep_each_partitions_order(shop, kafka):
 
 @once_on("postgres")
 @pytest.mark.parametrize(("start", "lost"), [(4, [(1, 3)]), (5, [(1, 4)]), (1, []), (2, [])])
-def test_records_that_kafka_deleted_unread_are_reported(shop, caplog, start, lost):
+def test_with_continue_on_loss_deleted_records_are_only_reported(shop, caplog, start, lost):
     shop.send(0, "a0", "a1", "a2", "a3", "a4")
     offsets = [ConsumerGroupTopicPartitions(shop.name, [TopicPartition(shop.name, 0, 1)])]
     shop.admin.alter_consumer_group_offsets(offsets)[shop.name].result()
     shop.delete_before(0, start)
     shop.send(1, "b0", "b1", "b2", "b3")
     shop.delete_before(1, 3)  # The group has no offset here, so it has lost nothing.
-    with shop.consuming() as consumer:
+    shop.db.execute("DROP TABLE inbox_watermarks")
+    with shop.consuming(continue_on_loss=True) as consumer:
         shop.await_effects("b3", *["a4"][: start < 5])
         until(lambda: len(consumer.status().deleted) >= len(lost))
     assert [(gap.first_offset, gap.last_offset) for gap in consumer.status().deleted] == lost

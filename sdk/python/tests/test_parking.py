@@ -155,12 +155,15 @@ def test_the_printed_grants_are_all_that_a_consumer_needs(db):
     if db.server == "postgres":
         db.execute(f"GRANT USAGE ON effects_seq_seq TO {name}")
     inbox = inbox_of(create_engine(db.url.set(username=name, password=name), poolclass=NullPool))
+    inbox.keeps_positions = True
     try:
-        for _ in range(3):
+        for _ in range(4):
             with pytest.raises(ConsumerError, match="run GRANT") as failure:
                 inbox.check_tables()
             db.execute(reason(failure.value).partition("run ")[2])
         inbox.check_tables()
+        for rise in ((-1, 1), (1, 2)):
+            assert inbox.save_positions({("position t", "0"): rise}, {}).rows == {("position t", "0"): rise[1]}
         inbox.park(event(1))
         assert [outcome(inbox, given) for given in (event(2), replay(event(1)), event(2))] == [
             "behind",

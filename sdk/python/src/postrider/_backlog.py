@@ -113,10 +113,28 @@ class Backlog:
                 if partition := self._assigned.get(place):
                     partition.closing = True
 
-    def revoke(self, places: Iterable[Place] | None = None) -> None:
-        """Drops the records of these partitions or of all. Their next owner reads them again."""
+    def halt(self, place: Place) -> None:
+        """Also stops an attempt that has not reached the database yet."""
+        self.hold([place])
         with self._lock:
-            for place in list(self._assigned) if places is None else places:
+            if (partition := self._running.get(place)) and partition.running:
+                partition.running.is_halted = True
+
+    def oldest(self, place: Place, otherwise: int) -> int:
+        """Returns the offset of the first unfinished record."""
+        with self._lock:
+            return partition.oldest(otherwise) if (partition := self._assigned.get(place)) else otherwise
+
+    def has_letters(self, place: Place) -> bool:
+        """Reports whether a dead letter is being written, or lacks its row."""
+        with self._lock:
+            partition = self._assigned.get(place)
+            return bool(partition and any(r.step in (Step.COPYING, Step.PARK) for r in partition.heads()))
+
+    def revoke(self, places: Iterable[Place]) -> None:
+        """Drops the records of these partitions. Their next owner reads them again."""
+        with self._lock:
+            for place in places:
                 self._assigned.pop(place, None)
 
     def stop(self) -> None:

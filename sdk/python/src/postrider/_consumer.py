@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
+import os
 import re
+import sys
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from importlib.util import find_spec
@@ -30,6 +32,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("postrider")
 
+_FORKED = "the consumer runs in process {}, from which this one was forked; enter its block after the fork"
+
 
 class _Base:
     def __init__(
@@ -45,6 +49,8 @@ class _Base:
         create_topics: bool,
         concurrency: int,
         on_dead_letter: OnDeadLetter | None,
+        continue_on_loss: bool,
+        shutdown_timeout: timedelta,
     ) -> None:
         if not find_spec("confluent_kafka"):
             raise ImportError("a consumer needs confluent-kafka; install it, or this package with its extra [kafka]")
@@ -56,25 +62,37 @@ class _Base:
             raise ValueError(f'on_failure is {on_failure!r}; use "dead-letter", "skip" or "hold"')
         if not isinstance(concurrency, int) or concurrency < 1:
             raise ValueError(f"concurrency is {concurrency!r}; use a whole number of at least 1")
+        if not isinstance(shutdown_timeout, timedelta) or shutdown_timeout < timedelta(0):
+            raise ValueError(f"shutdown_timeout is {shutdown_timeout!r}; use one such as timedelta(seconds=30)")
         _check_engine(sessions.engine)
         self._is_async, self._handlers = sessions.async_class is not None, handlers
         handlers._require_kind(is_async=self._is_async)
         if not self._is_async and inspect.iscoroutinefunction(on_dead_letter):
             raise TypeError("on_dead_letter is async; use AsyncConsumer, or a plain def")
-        inbox = Inbox(sessions, handlers, group, list(topics), on_failure)
+        inbox = Inbox(sessions, handlers, group, list(topics), on_failure, keeps_positions=not continue_on_loss)
         self._steps = Steps(inbox, handlers, on_failure, on_dead_letter, group)
         self._policy = Policy(on_failure, retry_for.total_seconds(), unknown_type_for.total_seconds())
         self._concurrency = _fit_concurrency(sessions.engine, concurrency)
+        self._takes_turns = sessions.engine.dialect.name == "sqlite" or _pool_limit(sessions.engine) == 1
+        self._shutdown_timeout = shutdown_timeout.total_seconds()
         self._kafka, self._group, self._topics, self._create_topics = dict(kafka), group, list(topics), create_topics
         self._poller: Poller | None = None
-        self._entered = False
+        self._process: int | None = None  # It has entered the block.
 
     def status(self) -> Status:
         """Says whether the consumer runs, and which events wait for what. It asks no server."""
+        if self._is_forked():
+            return Status(False, _FORKED.format(self._process), (), ())
         return self._poller.status() if self._poller else Status(False, "it has not been started", (), ())
 
+    def _is_forked(self) -> bool:
+        return self._process not in (None, os.getpid())
+
     def _check_start(self) -> None:
-        if self._entered:
+        _check_threads()
+        if self._is_forked():
+            raise RuntimeError(_FORKED.format(self._process))
+        if self._process:
             raise RuntimeError("the consumer is already running; make another for a second member of the group")
         self._handlers._require_kind(is_async=self._is_async)
 
@@ -99,6 +117,9 @@ class Consumer(_Base):
         create_topics: Whether to create missing `topics` too. The dead-letter and replay topics always are.
         concurrency: How many partitions are handled at once. It stays below the pool's limit, and is 1 on SQLite.
         on_dead_letter: Is called with the event and the exception, once a dead letter is stored.
+        continue_on_loss: Whether to keep no positions in the database, and so to go on when Kafka has deleted unread
+            records. A restored database then misses events. It suits a group whose members have separate databases.
+        shutdown_timeout: How long the end of the block waits for running handlers. Kafka then gets a few seconds more.
     """
 
     def __init__(
@@ -115,30 +136,36 @@ class Consumer(_Base):
         create_topics: bool = False,
         concurrency: int = 1,
         on_dead_letter: OnDeadLetter | None = None,
+        continue_on_loss: bool = False,
+        shutdown_timeout: timedelta = timedelta(seconds=10),
     ) -> None:
         options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency
-        super().__init__(Sessions.of_sync(engine), handlers, *options, on_dead_letter)
+        super().__init__(
+            Sessions.of_sync(engine), handlers, *options, on_dead_letter, continue_on_loss, shutdown_timeout
+        )
 
     def __enter__(self) -> Self:
         self._check_start()
-        self._workers = Threads(self._steps, self._policy, self._concurrency, f"handler-{self._group}")
+        name = f"handler-{self._group}"
+        self._workers = Threads(self._steps, self._policy, self._concurrency, name, takes_turns=self._takes_turns)
+        self._poller, self._process = self._new_poller(self._workers), os.getpid()
         try:
-            self._poller = self._new_poller(self._workers)
+            self._poller.start()
         except BaseException:
-            self._workers.stop()
+            self.__exit__()
             raise
-        self._poller.start()
-        self._entered = True
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Waits up to ten seconds for running handlers, commits the offsets and leaves the group."""
+        """Waits up to shutdown_timeout for running handlers, commits the offsets and leaves the group."""
+        if self._is_forked() or not self._poller:
+            return
         try:
-            self._workers.stop()
+            self._workers.drain(self._shutdown_timeout)
         finally:
-            self._entered = False
-            if self._poller:
-                self._poller.stop()
+            self._process = None
+            self._poller.stop()
+            self._workers.close()
 
 
 class AsyncConsumer(_Base):
@@ -158,26 +185,47 @@ class AsyncConsumer(_Base):
         create_topics: bool = False,
         concurrency: int = 4,
         on_dead_letter: OnDeadLetter | None = None,
+        continue_on_loss: bool = False,
+        shutdown_timeout: timedelta = timedelta(seconds=10),
     ) -> None:
         options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency
-        super().__init__(Sessions.of_async(engine), handlers, *options, on_dead_letter)
+        super().__init__(
+            Sessions.of_async(engine), handlers, *options, on_dead_letter, continue_on_loss, shutdown_timeout
+        )
 
     async def __aenter__(self) -> Self:
         self._check_start()
-        self._workers = Tasks(self._steps, self._policy, self._concurrency)
-        self._poller = await asyncio.to_thread(self._new_poller, self._workers)  # It can wait for a token.
-        self._poller.start()
-        self._entered = True
+        self._workers = Tasks(self._steps, self._policy, self._concurrency, takes_turns=self._takes_turns)
+        self._poller, self._process = self._new_poller(self._workers), os.getpid()
+        try:
+            await asyncio.to_thread(self._poller.start)  # It can wait for a token.
+        except BaseException:
+            await self.__aexit__()
+            raise
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        """Cancels the handlers that still run after ten seconds, commits the offsets and leaves the group."""
+        """Cancels the handlers that outlast shutdown_timeout, commits the offsets and leaves the group."""
+        if self._is_forked() or not self._poller:
+            return
         try:
-            await self._workers.stop()
+            await self._workers.drain(self._shutdown_timeout)
         finally:
-            self._entered = False
-            if self._poller:
+            self._process = None
+            try:
                 await asyncio.to_thread(self._poller.stop)
+            finally:
+                await self._workers.close()
+
+
+def _check_threads() -> None:
+    """Kafka's client never yields to other greenlets, so polling in one would stop the whole process."""
+    gevent, eventlet = sys.modules.get("gevent.monkey"), sys.modules.get("eventlet.patcher")
+    if (gevent and gevent.is_module_patched("threading")) or (eventlet and eventlet.is_monkey_patched("thread")):
+        raise RuntimeError(
+            "gevent or eventlet has patched threading, and a consumer needs real threads; "
+            "run it in a process of its own, without monkey patching"
+        )
 
 
 def _check_engine(engine: Engine) -> None:
@@ -193,14 +241,16 @@ def _check_engine(engine: Engine) -> None:
         raise ValueError("the engine is in autocommit mode, so nothing is atomic; use one without it")
 
 
+def _pool_limit(engine: Engine) -> int | None:
+    pool = engine.pool
+    return pool.size() + pool._max_overflow if isinstance(pool, QueuePool) and pool._max_overflow >= 0 else None
+
+
 def _fit_concurrency(engine: Engine, wanted: int) -> int:
     """Leaves the service a connection. SQLite has only one writer at a time."""
-    pool = engine.pool
     if engine.dialect.name == "sqlite":
         return 1
-    if isinstance(pool, QueuePool) and pool._max_overflow >= 0:
-        limit = max(1, pool.size() + pool._max_overflow - 1)
-        if wanted > limit:
-            log.warning("concurrency is %d instead of %d; raise the engine's pool_size for more", limit, wanted)
-            return limit
+    if (connections := _pool_limit(engine)) is not None and wanted > (limit := max(1, connections - 1)):
+        log.warning("concurrency is %d instead of %d; raise the engine's pool_size for more", limit, wanted)
+        return limit
     return wanted

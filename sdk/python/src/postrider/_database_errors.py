@@ -17,6 +17,11 @@ _CAUSES: dict[Cause, str] = {
     r"|MySQL (1037|1038|1041|1180|1317|1412|1615|1969|3024|3100)",
     "disconnect": r"SQLSTATE 57...|MySQL (1927|4031)",
 }
+# The server is going down, is read-only, or lacks the table.
+_OUTAGES = (
+    r"SQLSTATE (08...|57P0.|25006|42P01)|MySQL (1047|1049|1053|1146|1290|1792|1836|1927|2006|2013|4031)"
+    r"|SQLITE_(ERROR|READONLY.*|CANTOPEN.*)"
+)
 # The routines tell errors with one code apart in any language of the server.
 _GRANT_CHECKS = ("aclcheck_error", "aclcheck_error_col", "nextval_internal", "currval_oid", "lastval", "do_setval")
 _CONSTRAINTS = {
@@ -46,6 +51,10 @@ class DatabaseError:
         if self.code == "SQLSTATE 42501" and "must be owner of " not in self.message:  # Row security has this code too.
             return self.routine in _GRANT_CHECKS or "permission denied for " in self.message
         return self.code in ("MySQL 1142", "MySQL 1143")
+
+    @property
+    def is_outage(self) -> bool:
+        return bool(re.fullmatch(_OUTAGES, self.code))
 
     @property
     def cause(self) -> Cause:

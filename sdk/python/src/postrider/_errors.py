@@ -37,6 +37,12 @@ class ConsumerError(Exception):
 class UnavailableError(ConsumerError):
     """The database is at fault, so the event is retried without limit."""
 
+    is_outage = False  # The database did not answer, so a failover may have lost the last effects.
+
+
+class LockedError(UnavailableError):
+    """The wait for another member's inbox row has ended."""
+
 
 class UnreachableError(UnavailableError):
     """The database takes no connection, so other keys need not be tried."""
@@ -80,6 +86,15 @@ def stated(error: BaseException) -> DatabaseError | None:
 
 def error_code(error: BaseException) -> str:
     return found.code if (found := stated(error)) else ""
+
+
+def is_outage(error: BaseException, *, connecting: bool) -> bool:
+    """Tells a database that did not answer from one that is merely busy."""
+    found = stated(error)
+    if connecting:
+        return not isinstance(error, exc.TimeoutError) and not (found and found.code.startswith("SQLITE_BUSY"))
+    failure = find(error, exc.DBAPIError)
+    return bool(find(error, OSError) or (failure and failure.connection_invalidated) or (found and found.is_outage))
 
 
 def error_class(error: BaseException) -> str:

@@ -1,8 +1,9 @@
 """Commits an event's inbox row and its handler's changes together, or neither."""
 
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 from sqlalchemy import Connection, Transaction, exc, text
@@ -11,19 +12,24 @@ from ._database import database_of, require_transaction, stored_time
 from ._errors import (
     ConsumerError,
     DisconnectedError,
+    LockedError,
     RejectedError,
     UnavailableError,
     UnreachableError,
-    error_code,
+    is_outage,
     reason,
     stated,
     summary,
 )
 from ._grants import check_tables
 from ._handlers import Handlers
+from ._inbox_row import add_row
 from ._outbox_table import describe_ahead
 from ._parked import Parked
+from ._partition import Place
 from ._policy import OnFailure, wait_kind
+from ._position import Facts, Row
+from ._position_table import PositionTable, Rises, autocommit
 from ._record import Record
 from ._sessions import Sessions
 from ._tracing import continued_trace
@@ -32,9 +38,17 @@ log = logging.getLogger("postrider")
 
 APPLIED = "applied"
 
-_INSERT = "INSERT INTO inbox_events (consumer_group, event_id) VALUES (:group, :id)"
+_SKIPPING = "docs/consume/failures.md#skipping-an-event"
 _FIND = text("SELECT processed_at FROM inbox_events WHERE consumer_group = :group AND event_id = :id")
 _PRUNED = "SELECT 1 FROM inbox_horizon WHERE consumer_group = :group AND horizon > :time"
+
+
+@dataclass(frozen=True)
+class Round:
+    rows: dict[Row, int]
+    missing: set[Row]  # The round has inserted these.
+    started: Mapping[Row, Facts]
+    outages: int  # So many came before it.
 
 
 class Inbox:
@@ -47,18 +61,34 @@ class Inbox:
         group: str,
         topics: Sequence[str] = (),
         on_failure: OnFailure = "dead-letter",
+        *,
+        keeps_positions: bool = False,
     ) -> None:
         self._sessions, self._handlers, self._group, self._topics = sessions, handlers, group, topics
         self._mysql = database_of(sessions.engine.dialect) in ("mysql", "mariadb")
-        self._insert = text(_INSERT if self._mysql else f"{_INSERT} ON CONFLICT DO NOTHING RETURNING processed_at")
         # A plain read would use or start the handler's snapshot. This lock needs only the SELECT privilege.
         lock = " LOCK IN SHARE MODE" if self._mysql else ""
         self._pruned = text(_PRUNED + lock)
         self.parked = Parked(group, on_failure, mysql=self._mysql)
+        self.keeps_positions = keeps_positions
+        # While these differ, no handler runs and no position rises, because a failover may have lost effects.
+        self._outages = self.settled_outages = 0
+        # A record before this offset may have killed the partition's last owner, until one has been applied.
+        self.suspects: dict[Place, int] = {}
 
     def check_tables(self) -> None:
         with self._connect() as connection, _independent_of_event():
-            check_tables(connection)
+            check_tables(connection, positions=self.keeps_positions)
+
+    def save_positions(self, rises: Rises, starts: Mapping[Row, Facts]) -> Round:
+        with self._connect() as connection, _independent_of_event():
+            outages = self._outages
+            if after_outage := outages != self.settled_outages:  # A read-only database would answer the SELECT.
+                check_tables(connection, positions=True)
+                connection.rollback()
+            with autocommit(connection):
+                rows, missing = PositionTable(connection, self._group).round(rises, starts, may_rise=not after_outage)
+            return Round(rows, missing, starts, outages)
 
     def count_parked_keys(self, topics: Sequence[str]) -> dict[str, int]:
         with self._connect() as connection, _independent_of_event():
@@ -70,9 +100,16 @@ class Inbox:
         with self._connect() as connection, _independent_of_event():
             self.parked.park(connection, record)
 
-    def _connect(self) -> Connection:
-        with _independent_of_event(UnreachableError):
-            return self._sessions.engine.connect()
+    @contextmanager
+    def _connect(self) -> Iterator[Connection]:
+        try:
+            with _independent_of_event(UnreachableError):
+                connection = self._sessions.engine.connect()
+            with connection:
+                yield connection
+        except UnavailableError as error:
+            self._outages += error.is_outage and self.keeps_positions
+            raise
 
     def apply(self, record: Record, before_commit: Callable[[], None] = lambda: None) -> str:
         """Makes one attempt in a transaction of its own, and returns what became of the record, for the log."""
@@ -80,6 +117,8 @@ class Inbox:
         if ignored and not record.is_replay:
             return "ignoring"
         with self._connect() as connection:
+            if self._outages != self.settled_outages or record.is_halted:
+                raise UnreachableError("waiting for the database: it has to take writes and show its position first")
             try:
                 with _independent_of_event():
                     describe_ahead(connection)
@@ -87,10 +126,9 @@ class Inbox:
                 if is_parked and not record.is_replay:  # Only its replay may apply it.
                     return "skipping parked"
                 with connection.begin() as transaction:
-                    if record.is_replay:
+                    if ignored or record.is_release or (record.is_discard and not record.id):
                         with _independent_of_event():
                             self.parked.unpark(connection, record)
-                    if ignored or record.is_release or (record.is_discard and not record.id):
                         return "ignoring" if ignored else "discarded"
                     return self.apply_in(transaction, record, before_commit, is_parked=is_parked, is_behind=is_behind)
             except BaseException as error:
@@ -118,7 +156,9 @@ class Inbox:
         known_new = is_parked and "postrider_origin_unapplied" in record.headers
         with _independent_of_event():
             require_transaction(connection)
-            own_row = self._add(connection, record)
+            own_row = add_row(connection, record)
+            if record.is_replay:  # Before the inbox row, this could wait for another member without a limit.
+                self.parked.unpark(connection, record)
             if record.is_discard:  # The row makes a redelivery of the original a duplicate.
                 if self._mysql:
                     self.parked.unmark(connection, record)
@@ -137,6 +177,12 @@ class Inbox:
         if record.is_replay and record.origin_topic not in (record.topic, *self._topics):
             message = f"the event is from the topic {record.origin_topic!r}, which this member does not read"
             raise RejectedError("permanent", f"{message}; give consumers with different topics different groups")
+        place = record.topic, record.partition
+        if record.offset < self.suspects.get(place, 0) and record.attempts == 1:
+            message = (
+                "%s at %s runs next, and its partition's last owner did not hand over; if the process dies, see %s"
+            )
+            log.warning(message, record, record.position, _SKIPPING, extra=record.log_fields())
         handler, event = self._handlers._decode(record)
         record.inbox_row = own_row
         if self._mysql:
@@ -162,20 +208,8 @@ class Inbox:
             if not committed or connection.in_transaction():  # In a test's savepoint, the test wants to see it.
                 raise
             log.error("%s is applied, but an after_commit hook failed: %s", record, summary(error))
+        self.suspects.pop(place, None)
         return APPLIED
-
-    def _add(self, connection: Connection, record: Record) -> object:
-        """Returns None for a duplicate. After a SELECT instead, two members could both go on."""
-        row = {"group": self._group, "id": record.id}
-        if not self._mysql:
-            return connection.scalar(self._insert, row)
-        try:
-            connection.execute(self._insert, row)
-        except exc.IntegrityError as error:
-            if error_code(error) == "MySQL 1062":
-                return None
-            raise
-        return True
 
     def _is_unfinished(self, connection: Connection, record: Record) -> bool:
         """Reports whether the inbox has a row that an unfinished attempt inserted."""
@@ -206,6 +240,8 @@ def _blame_database(connection: Connection, error: BaseException) -> None:
     """Raises if the database may be at fault. The next attempt sees whether an unanswered COMMIT has succeeded."""
     found = stated(error)
     cause = found.cause if found else "event"
+    if isinstance(error, LockedError):
+        return
     if isinstance(error, UnavailableError):
         connection.invalidate()  # After a failover, this connection may lead to the former primary.
     elif not isinstance(error, Exception) or wait_kind(error) not in ("retriable", "timeout"):
@@ -232,6 +268,10 @@ def _independent_of_event(kind: type[UnavailableError] = UnavailableError) -> It
     """Marks work that is the same for every event, so that its failure never makes a dead letter, and quotes no row."""
     try:
         yield
+    except LockedError:
+        raise
     except Exception as error:
         cause = error.orig if isinstance(error, exc.StatementError) else error
-        raise kind(f"cannot use the inbox: {' '.join(str(cause).split()) or type(cause).__name__}") from error
+        failure = kind(f"cannot use the inbox: {' '.join(str(cause).split()) or type(cause).__name__}")
+        failure.is_outage = is_outage(error, connecting=kind is UnreachableError)
+        raise failure from error

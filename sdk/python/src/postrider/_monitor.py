@@ -3,8 +3,9 @@
 import logging
 import threading
 import time
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import wait
+from typing import Any, TypeVar
 
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
@@ -19,6 +20,8 @@ log = logging.getLogger("postrider")
 
 _EVERY = 5
 
+_Result = TypeVar("_Result")
+
 
 class DatabaseMonitor:
     """Checks the tables until they can be used. After that it only feeds the metrics, if there are any."""
@@ -32,14 +35,20 @@ class DatabaseMonitor:
     def start(self) -> None:
         threading.Thread(target=self._run, name=f"database-{self._group}", daemon=True).start()
 
+    def _call(self, function: Callable[[], _Result]) -> _Result:
+        future = self._workers.start(function)
+        while not future.done() and not self._stopping.is_set():
+            wait([future], 0.2)
+        return future.result(0)
+
     def _run(self) -> None:
         inbox, pause = self._workers.steps.inbox, 0.0
         while not self._stopping.wait(pause) and (not self.ready.is_set() or self._workers.steps.metrics.enabled):
             try:
                 if self.ready.is_set():
-                    self.parked_keys = self._workers.call(lambda: inbox.count_parked_keys(self._topics))
+                    self.parked_keys = self._call(lambda: inbox.count_parked_keys(self._topics))
                 else:
-                    self._workers.call(inbox.check_tables)
+                    self._call(inbox.check_tables)
                 self.error, pause = None, _EVERY
                 self.ready.set()
             except Exception as error:
@@ -51,39 +60,54 @@ class DatabaseMonitor:
 class TopicMonitor:
     """Creates the group's topics again if they go missing, and watches its replays."""
 
-    def __init__(self, kafka: Mapping[str, Any], group: str, creates: Sequence[str], stopping: threading.Event) -> None:
-        self._kafka, self._group, self._creates, self._stopping = kafka, group, creates, stopping
-        self._topics: Topics | None = None
+    def __init__(self, kafka: Mapping[str, Any], group: str, stopping: threading.Event) -> None:
+        self._group, self._is_closed = group, False
+        self._creates: Sequence[str] = ()
+        self.topics = Topics(AdminClient(admin_settings(kafka)), lambda: self._is_closed or stopping.is_set())
+        self._thread = threading.Thread(target=self._run, name=f"topics-{group}", daemon=True)
         self._recheck = False
         self.replays = ReplayWatch()
         self.error: str | None = None
+        self.failure: ConsumerError | None = None  # Only a new client can help.
 
-    def prepare(self) -> None:
+    def prepare(self, creates: Sequence[str]) -> None:
         """Fails if Kafka does not answer. Good events need none of the topics that it may not create."""
-        if not self._topics:
-            topics = Topics(AdminClient(admin_settings(self._kafka)), self._stopping)
-            self._create(topics)
-            self._topics = topics
-            threading.Thread(target=self._run, args=(topics,), name=f"topics-{self._group}", daemon=True).start()
+        self._creates = creates
+        self._create()
+        self._thread.start()
+
+    def close(self) -> None:
+        """The client has no close, and ends with its last reference."""
+        self._is_closed = True
+        self.replays.wanted.set()
+        if self._thread.is_alive():
+            self._thread.join(1)
+        del self.topics.admin
 
     def recheck(self) -> None:
         self._recheck = True
 
-    def _create(self, topics: Topics) -> None:
-        error = "; ".join(topics.create(self._group, self._creates)) or None
+    def _create(self) -> None:
+        error = "; ".join(self.topics.create(self._group, self._creates)) or None
         if error and error != self.error:
             log.error("%s", error)
         self.error = error
 
-    def _run(self, topics: Topics) -> None:
+    def _run(self) -> None:
+        try:
+            self._watch()
+        except Exception as error:
+            self.failure = ConsumerError(reason(error))
+
+    def _watch(self) -> None:
         checked = time.monotonic()
-        while not self._stopping.is_set():
-            topics.serve()
-            if self.replays.wanted.wait(0.2):
-                self.replays.update(topics.replay_offsets(self._group))
+        while not self._is_closed:
+            self.topics.serve()
+            if self.replays.wanted.wait(0.2) and not self._is_closed:
+                self.replays.update(self.topics.replay_offsets(self._group))
             if (self.error or self._recheck) and time.monotonic() - checked >= _EVERY:
                 self._recheck, checked = False, time.monotonic()
                 try:
-                    self._create(topics)
+                    self._create()
                 except (ConsumerError, KafkaException):
                     self._recheck = True

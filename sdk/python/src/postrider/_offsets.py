@@ -1,57 +1,77 @@
 """Commits a member's offsets. The client's own commits could not change the metadata of an offset that stands still."""
 
 import logging
-from collections.abc import Collection, Sequence
+from collections.abc import Iterable, Sequence
+from typing import Any
 
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
+from ._assignment import Owned
 from ._partition import Place, Snapshot
-from ._reports import metadata, plain_metadata
+from ._position import NONE
+from ._reports import METADATA_BYTES, encode, metadata
 
 log = logging.getLogger("postrider")
+
+_LAST_COMMIT = 3
+NOT_COMMITTED = "the offsets of %s were not committed: %s; the inbox will skip the events that are delivered again"
 
 
 class Offsets:
     def __init__(self, group: str) -> None:
         self._group = group
-        self._sent: dict[Place, tuple[int, str]] = {}
-        self._metadata_refused = False
+        self._sent: dict[Owned, tuple[int, str]] = {}
+        self._longest = METADATA_BYTES  # The broker has refused anything longer.
 
-    def commit(self, client: confluent_kafka.Consumer, snapshots: Sequence[Snapshot]) -> dict[Place, int]:
-        """Sends what has changed without waiting, and returns each partition's offset."""
-        offsets = self._offsets(client, snapshots, final=False)
-        if changed := [p for p in offsets if self._sent.get((p.topic, p.partition)) != (p.offset, p.metadata or "")]:
-            self._sent |= {(p.topic, p.partition): (p.offset, p.metadata or "") for p in changed}
+    def commit(self, client: confluent_kafka.Consumer, owned: Iterable[Owned], snapshots: Sequence[Snapshot]) -> None:
+        """Sends what has changed without waiting."""
+        offsets, sent = self._offsets(owned, snapshots, final=False), self._sent
+        self._sent = {each: (p.offset, p.metadata or "") for each, p in offsets.items()}
+        if changed := [p for each, p in offsets.items() if sent.get(each) != self._sent[each]]:
             try:
                 client.commit(offsets=changed, asynchronous=True)
             except KafkaException:
                 self._sent.clear()
-        return {(p.topic, p.partition): p.offset for p in offsets}
 
-    def hand_over(self, client: confluent_kafka.Consumer, snapshots: Sequence[Snapshot], of: Collection[Place]) -> None:
-        """Commits without a report, which must not outlast its owner."""
-        self._sent.clear()
+    def hand_over(
+        self, client: confluent_kafka.Consumer, owned: Iterable[Owned], snapshots: Sequence[Snapshot]
+    ) -> bool:
+        """Commits without a report, which must not outlast its owner. Returns whether Kafka has answered."""
+        if not (offsets := list(self._offsets(owned, snapshots, final=True).values())):
+            return True
         try:
-            if offsets := self._offsets(client, [s for s in snapshots if s.place in of], final=True):
-                client.commit(offsets=offsets, asynchronous=False)
-        except KafkaException as refusal:  # The inbox will skip what is delivered again.
-            log.warning("cannot commit the offsets of %s: %s", self._group, refusal.args[0].str())
+            # A synchronous commit has no time limit. This question has one, and is answered after the commit.
+            client.commit(offsets=offsets, asynchronous=True)
+            found = client.committed([TopicPartition(p.topic, p.partition) for p in offsets], timeout=_LAST_COMMIT)
+        except KafkaException as refusal:
+            log.warning(NOT_COMMITTED, self._group, refusal.args[0].str())
+            return False
+        if [p.offset for p in found] != [p.offset for p in offsets]:
+            log.warning(NOT_COMMITTED, self._group, "Kafka has refused them")
+        return True
 
     def on_commit(self, error: KafkaError | None, partitions: Sequence[TopicPartition]) -> None:
-        for failure in filter(None, (error, *(p.error for p in partitions))):
-            self._sent.clear()
-            self._metadata_refused |= failure.code() == KafkaError.OFFSET_METADATA_TOO_LARGE
+        for p in partitions:
+            if failure := p.error or error:
+                self._sent.clear()
+                if failure.code() == KafkaError.OFFSET_METADATA_TOO_LARGE and (p.error or len(partitions) == 1):
+                    self._longest = min(self._longest, len(p.metadata or "") - 1)
 
-    def _offsets(
-        self, client: confluent_kafka.Consumer, snapshots: Sequence[Snapshot], *, final: bool
-    ) -> list[TopicPartition]:
-        # The position passes transaction markers. It is this assignment's, because a snapshot has had a record.
-        idle = [TopicPartition(*s.place) for s in snapshots if s.idle]
-        positions = {(p.topic, p.partition): p.offset for p in (client.position(idle) if idle else ())}
-        offsets = []
-        for s in snapshots:
-            offset = max(s.offset, positions.get(s.place, -1))
-            text = "" if self._metadata_refused else plain_metadata(self._group) if final else metadata(self._group, s)
-            offsets.append(TopicPartition(*s.place, offset, text, s.leader_epoch if offset == s.offset else -1))
+    def _offsets(self, owned: Iterable[Owned], of: Sequence[Snapshot], *, final: bool) -> dict[Owned, TopicPartition]:
+        snapshots: dict[Place, Snapshot] = {snapshot.place: snapshot for snapshot in of}
+        offsets = {}
+        for each in owned:
+            if each.saved == NONE:
+                continue
+            mark: dict[str, Any] = {"position": each.saved} if each.has_row else {}
+            mark |= {"topic_id": each.topic_id} if each.has_row and each.topic_id else {}
+            # Whoever finds "owned" knows that this member did not hand the partition over.
+            fields = mark | {"dead_letter_topic": f"{self._group}.dead"} | ({} if final else {"owned": True})
+            snapshot = snapshots.get(each.place)
+            forms = [metadata(fields, snapshot)] if snapshot and not final else []
+            forms += [encode(fields), *([encode(mark)] if mark else [])]
+            text = next((form for form in forms if len(form) <= self._longest), "")
+            epoch = snapshot.leader_epoch if snapshot and snapshot.offset == each.saved else -1
+            offsets[each] = TopicPartition(*each.place, each.saved, text, epoch)
         return offsets

@@ -91,6 +91,9 @@ class Partition:
         del self._unfinished[record.offset]
         self.size -= record.size
 
+    def oldest(self, otherwise: int) -> int:
+        return next(iter(self._unfinished), otherwise)
+
     def snapshot(self, now: float) -> Snapshot:
         oldest = next(iter(self._unfinished.values()), None)
         offset, epoch = (oldest.offset, oldest.leader_epoch) if oldest else self._end

@@ -4,13 +4,15 @@ import logging
 import threading
 import time
 from collections import Counter, deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
+from functools import partial
 from typing import Any
 
-from ._errors import reason
+from ._errors import ConsumerError, reason
 from ._member import Member
-from ._monitor import DatabaseMonitor, TopicMonitor
+from ._monitor import DatabaseMonitor
+from ._offsets import NOT_COMMITTED
 from ._parked import MAX_KEYS
 from ._reports import OVERDUE_AFTER, waits
 from ._status import Deleted, Status
@@ -18,86 +20,105 @@ from ._workers import Workers
 
 log = logging.getLogger("postrider")
 
+# After the handlers, a shutdown waits this many seconds for the database and Kafka.
+_CLOSE_TIMEOUT = 6
+
 
 class Poller:
     def __init__(
         self, kafka: Mapping[str, Any], group: str, topics: Sequence[str], create_topics: bool, workers: Workers
     ) -> None:
-        self._kafka, self._group, self._topics, self._workers = kafka, group, topics, workers
+        self._kafka, self._group, self._topics, self._workers = dict(kafka), group, topics, workers
+        self._creates = topics if create_topics else []
         self._deleted: deque[Deleted] = deque(maxlen=100)
         self._error: str | None = "it is starting"
-        self._stopping = threading.Event()
+        self._stopping, self._has_tried = threading.Event(), threading.Event()
         self._database = DatabaseMonitor(workers, group, topics, self._stopping)
-        self._topic_monitor = TopicMonitor(kafka, group, topics if create_topics else [], self._stopping)
-        # Making the clients here lets a mistyped setting fail the start.
-        self._member = self._new_member()
+        self._member: Member | None = None
+        self._refusal: Exception | None = None
+        self._token_error: str | None = None
+        if callable(kafka.get("oauth_cb")):
+            self._kafka["oauth_cb"] = partial(self._get_token, kafka["oauth_cb"])
         self._thread = threading.Thread(target=self._run, name=f"consumer-{group}", daemon=True)
 
     def start(self) -> None:
+        """Fails for a mistyped setting. That shows at once, whereas a client can wait long for its first token."""
         self._show()
-        self._database.start()
         self._thread.start()
+        self._has_tried.wait(2 if "oauth_cb" in self._kafka else None)
+        self._has_tried.set()
+        if self._refusal:
+            self._stopping.set()
+            raise self._refusal
+        self._database.start()
 
     def stop(self) -> None:
         self._stopping.set()
-        self._thread.join()
-
-    def status(self) -> Status:
-        error = self._error
-        waiting = tuple(wait for snapshot in self._workers.backlog.snapshots() for wait in waits(snapshot))
-        problem = error or self._member.error or self._topic_monitor.error
-        return Status(error is None, problem, waiting, tuple(self._deleted.copy()))
-
-    def _new_member(self) -> Member:
-        return Member(self._kafka, self._group, self._workers, self._topic_monitor, self._on_deleted)
-
-    def _run(self) -> None:
-        first = True
-        while first or not self._stopping.wait(5):
-            try:
-                if not first:
-                    self._member = self._new_member()
-                with closing(self._member):
-                    self._consume()
-            except Exception as error:
-                self._error = reason(error)
-                self._show()
-                if not self._stopping.is_set():
-                    log.error("consumer %s restarts in 5 s: %s", self._group, self._error)
-            first = False
+        if self._thread.is_alive():
+            self._thread.join(_CLOSE_TIMEOUT)
+        if self._thread.is_alive():
+            log.warning(NOT_COMMITTED, self._group, "Kafka did not answer before the shutdown's deadline")
         self._error = "it has stopped"
         self._workers.steps.metrics.show(up=None, lags={}, blocked=dict.fromkeys(self._topics, 0))
         log.info("consumer %s stopped", self._group)
 
-    def _consume(self) -> None:
-        self._topic_monitor.prepare()
+    def status(self) -> Status:
+        error, member = "it has stopped" if self._stopping.is_set() else self._error, self._member
+        waiting = tuple(wait for snapshot in self._workers.backlog.snapshots() for wait in waits(snapshot))
+        return Status(error is None, error or (member.error if member else None), waiting, tuple(self._deleted.copy()))
+
+    def _get_token(self, get: Callable[[str], object], config: str) -> object:
+        """The client hides the cause. Its message could quote a secret."""
+        try:
+            return get(config)
+        except Exception as error:
+            self._error = self._token_error = f"cannot get a token for Kafka: oauth_cb raised {type(error).__name__}"
+            self._has_tried.set()
+            raise
+
+    def _run(self) -> None:
+        while not self._stopping.wait(5 if self._has_tried.is_set() else 0):
+            self._token_error = None
+            try:
+                self._member = Member(self._kafka, self._group, self._workers, self._stopping, self._deleted.append)
+                self._has_tried.set()
+                with closing(self._member):
+                    self._consume(self._member)
+            except Exception as error:
+                if not self._has_tried.is_set():
+                    self._refusal = error
+                    self._has_tried.set()
+                self._error = self._token_error or reason(error)
+                self._show()
+                if not self._stopping.is_set() and error is not self._refusal:
+                    log.error("consumer %s restarts in 5 s: %s", self._group, self._error)
+        self._has_tried.set()
+
+    def _consume(self, member: Member) -> None:
+        member.monitor.prepare(self._creates)
         # A member that cannot work would take partitions from those that can.
         while not self._database.ready.wait(0.1):
             self._error = self._database.error or self._error
             if self._stopping.is_set():
                 return
-        self._member.subscribe([*self._topics, f"{self._group}.replay"])
+        member.subscribe([*self._topics, f"{self._group}.replay"])
         self._error, shown = None, 0.0
         while not self._stopping.is_set():
-            self._member.step()
+            member.step()
+            if self._token_error:  # The client may never ask again.
+                raise ConsumerError(self._token_error)
             if time.monotonic() - shown >= 1:
                 shown = time.monotonic()
                 self._show()
 
     def _show(self) -> None:
-        if not (metrics := self._workers.steps.metrics).enabled:
+        if not (metrics := self._workers.steps.metrics).enabled or self._stopping.is_set():
             return
         blocked = Counter({topic: self._database.parked_keys.get(topic, 0) for topic in self._topics})
         for snapshot in self._workers.backlog.snapshots():
             overdue = (b.record for b in snapshot.blockers if b.waited >= OVERDUE_AFTER)
             blocked.update(record.topic for record in overdue if not record.is_replay)
-        up = not self._error and self._member.is_up and not self._database.error
-        metrics.show(up=up, lags=self._member.lags, blocked={t: min(n, MAX_KEYS) for t, n in blocked.items()})
-
-    def _on_deleted(self, gap: Deleted) -> None:
-        self._deleted.append(gap)
-        log.error(
-            "Kafka deleted the offsets %d to %d of %s[%d] before the group %s read them; unless they held only markers "
-            "and aborted records, events are lost; see docs/runbook.md#when-kafka-deletes-unread-records",
-            *(gap.first_offset, gap.last_offset, gap.topic, gap.partition, self._group),
-        )
+        member = self._member
+        up = bool(not self._error and member and member.is_up and not self._database.error)
+        lags = member.lags if member else {}
+        metrics.show(up=up, lags=lags, blocked={topic: min(n, MAX_KEYS) for topic, n in blocked.items()})

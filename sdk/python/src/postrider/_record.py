@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import Enum, auto
 
-# This is about what Python needs for a record beside its bytes.
-_OVERHEAD_BYTES = 1536
+# This is about what Python needs for a record, and for each header, beside their bytes.
+_OVERHEAD_BYTES = 1024
+_HEADER_BYTES = 192
 PARKED_ID_BYTES = 255
 PARKED_KEY_CHARACTERS = 191
 
@@ -46,13 +47,15 @@ class Record:
     last_failure: str = ""
     disconnected: bool = False
     is_behind: bool = False
+    is_contested: bool = False  # An earlier owner of its partition may hold its inbox row.
+    is_halted: bool = False  # Its partition is about to be read again from an earlier offset.
     unapplied: bool = False  # The inbox has taken it for new.
     inbox_row: object = None  # This is processed_at of the row that the last unfinished attempt inserted.
 
     def __post_init__(self) -> None:
         self.headers = {name: value or b"" for name, value in self.raw_headers or ()}
         self.size = _OVERHEAD_BYTES + len(self.key or b"") + len(self.value or b"")
-        self.size += sum(map(len, self.headers.values()))
+        self.size += sum(_HEADER_BYTES + len(name) + len(value or b"") for name, value in self.raw_headers or ())
         self.is_replay = self.topic == f"{self.group}.replay"
         self.is_discard = self.is_replay and "postrider_replay_discard" in self.headers
         self.is_release = self.is_discard and "postrider_replay_release" in self.headers

@@ -6,6 +6,7 @@ from typing import Any
 
 from ._errors import error_code
 from ._partition import Blocker, Snapshot
+from ._position import METADATA_PREFIX
 from ._status import Wait
 
 METADATA_BYTES = 1024
@@ -15,25 +16,25 @@ OVERDUE_AFTER = 30
 _STANDING_AFTER = 3
 
 
-def plain_metadata(group: str) -> str:
+def encode(fields: dict[str, Any]) -> str:
     """The client appends a NUL. In the other libraries' form, released commands would take it for part of the name."""
-    return f'postrider waiting={{"dead_letter_topic":"{group}.dead"}}'
+    return METADATA_PREFIX + json.dumps(fields, separators=(",", ":"))
 
 
-def metadata(group: str, snapshot: Snapshot) -> str:
+def metadata(fields: dict[str, Any], snapshot: Snapshot) -> str:
     """Anyone who may describe the group can read this, so it holds no key, payload or error text."""
     now = datetime.now(UTC)
     events = [_event(b, now) for b in snapshot.blockers if b.waited >= REPORT_AFTER and b.record.kind != "behind"]
     if not events and snapshot.still_for < _STANDING_AFTER:
-        return plain_metadata(group)
+        return encode(fields)
     partition: dict[str, Any] = {"partition": snapshot.place[1], "keys": len(events)}
-    report = {"at": _stamp(now), "dead_letter_topic": f"{group}.dead", "partitions": [partition]}
+    report = {**fields, "at": _stamp(now), "partitions": [partition]}
     # The oldest event of each kind comes first, so that harmless waits do not crowd out a failure.
     oldest = list({event["kind"]: event for event in reversed(events)}.values())[::-1]
     chosen = [*oldest, *(event for event in events[:10] if event not in oldest)]
     while True:
         partition["events"] = sorted(chosen, key=lambda event: event["offset"])
-        encoded = "postrider waiting=" + json.dumps(report, separators=(",", ":"))
+        encoded = encode(report)
         if len(encoded) <= METADATA_BYTES or not chosen:
             return encoded
         if len(chosen) > len(oldest) or not (named := [event for event in chosen if "id" in event]):

@@ -1,8 +1,7 @@
 """Creates the topics that a consumer needs, and reads how far its replays have got."""
 
 import logging
-import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from typing import Any
 
@@ -20,8 +19,8 @@ IN_SYNC = 2
 
 
 class Topics:
-    def __init__(self, admin: AdminClient, stopping: threading.Event) -> None:
-        self._admin, self._stopping = admin, stopping
+    def __init__(self, admin: AdminClient, is_stopping: Callable[[], bool]) -> None:
+        self.admin, self._is_stopping = admin, is_stopping
 
     def create(self, group: str, event_topics: Sequence[str]) -> list[str]:
         """Creates only what is missing, so that existing topics need no Create ACL. Returns what Kafka has refused."""
@@ -29,7 +28,7 @@ class Topics:
         partitions = -1  # This stands for the broker's default.
         missing, problems = [], []
         wanted = TopicCollection([*event_topics, *copies])
-        for topic, future in self._admin.describe_topics(wanted, request_timeout=KAFKA_TIMEOUT).items():
+        for topic, future in self.admin.describe_topics(wanted, request_timeout=KAFKA_TIMEOUT).items():
             try:
                 description = self._await(future)
                 if topic in copies:  # These two must have the same number of partitions.
@@ -56,7 +55,7 @@ class Topics:
 
     def replay_offsets(self, group: str) -> tuple[int, int] | None:
         """Returns the sums of the replay topic's end offsets and of the group's, or None if Kafka does not tell."""
-        name, admin = f"{group}.replay", self._admin
+        name, admin = f"{group}.replay", self.admin
         try:
             described = self._await(admin.describe_topics(TopicCollection([name]), request_timeout=1)[name])
             partitions = [TopicPartition(name, p.id) for p in described.partitions]
@@ -69,20 +68,20 @@ class Topics:
 
     def serve(self) -> None:
         """An idle client still has log lines and token refreshes to serve."""
-        self._admin.poll(0)
+        self.admin.poll(0)
 
     def _replications(self) -> list[tuple[int, dict[str, str]]]:
         """Three replicas, two of them in sync, where three brokers have lower defaults; then the defaults."""
         plain: tuple[int, dict[str, str]] = (-1, {})
         try:
-            brokers = self._await(self._admin.describe_cluster(request_timeout=KAFKA_TIMEOUT)).nodes
+            brokers = self._await(self.admin.describe_cluster(request_timeout=KAFKA_TIMEOUT)).nodes
         except KafkaException as error:
             raise ConsumerError(f"cannot count the brokers: {error.args[0].str()}") from error
         if len(brokers) < REPLICAS:
             return [plain]
         broker = ConfigResource(ConfigResource.Type.BROKER, str(brokers[0].id))
         try:
-            entries = self._await(self._admin.describe_configs([broker], request_timeout=KAFKA_TIMEOUT)[broker])
+            entries = self._await(self.admin.describe_configs([broker], request_timeout=KAFKA_TIMEOUT)[broker])
         except KafkaException:  # What the cluster does not tell counts as low.
             entries = {}
         factor, in_sync = (
@@ -102,7 +101,7 @@ class Topics:
         )
         for choice in choices:
             try:
-                self._await(self._admin.create_topics([choice], request_timeout=KAFKA_TIMEOUT)[choice.topic])
+                self._await(self.admin.create_topics([choice], request_timeout=KAFKA_TIMEOUT)[choice.topic])
                 log.info("created topic %s", choice.topic)
                 return []
             except KafkaException as error:
@@ -116,7 +115,7 @@ class Topics:
     def _await(self, future: Future[Any]) -> Any:  # noqa: ANN401 - The client's results have no types.
         """Before confluent-kafka 2.13, a client calls oauth_cb only while it is polled."""
         while not future.done():
-            if self._stopping.is_set():
+            if self._is_stopping():
                 raise ConsumerError("the consumer is stopping")
-            self._admin.poll(0.005)
+            self.admin.poll(0.005)
         return future.result()

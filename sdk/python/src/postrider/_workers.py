@@ -7,7 +7,10 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import nullcontext
 from contextvars import Context, copy_context
+from functools import partial
 from typing import Any, TypeVar
 
 from sqlalchemy.util import greenlet_spawn
@@ -19,19 +22,18 @@ from ._steps import Steps
 
 log = logging.getLogger("postrider")
 
-# A shutdown waits this many seconds for running handlers.
-SHUTDOWN_GRACE = 10.0
-
 _Result = TypeVar("_Result")
 
 
 class Workers(ABC):
+    """With takes_turns, the database serves one at a time, so other work queues with the attempts or would starve."""
+
     def __init__(self, steps: Steps, policy: Policy, count: int, submit: Callable[[Partition], None]) -> None:
         self.steps, self.skips = steps, policy.on_failure == "skip"
         self.backlog = Backlog(policy, count, submit)
 
     @abstractmethod
-    def call(self, function: Callable[[], _Result]) -> _Result:
+    def start(self, function: Callable[[], _Result]) -> Future[_Result]:
         """Runs something that uses the database, for a thread of the consumer's own."""
 
     def _attempt(self, partition: Partition, raise_if_canceled: Callable[[], None] = lambda: None) -> None:
@@ -40,51 +42,70 @@ class Workers(ABC):
 
 
 class Threads(Workers):
-    def __init__(self, steps: Steps, policy: Policy, count: int, name: str) -> None:
-        self._queue: queue.SimpleQueue[Partition | None] = queue.SimpleQueue()
-        super().__init__(steps, policy, count, self._queue.put)
+    def __init__(self, steps: Steps, policy: Policy, count: int, name: str, *, takes_turns: bool) -> None:
+        self._queue: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        super().__init__(steps, policy, count, lambda partition: self._queue.put(partial(self._attempt, partition)))
+        self._name, self._takes_turns = name, takes_turns
         # As daemons, they cannot keep the process alive with a handler that never returns.
         self._threads = [threading.Thread(target=self._work, name=f"{name}-{n}", daemon=True) for n in range(count)]
         for thread in self._threads:
             thread.start()
 
-    def call(self, function: Callable[[], _Result]) -> _Result:
-        return function()
+    def start(self, function: Callable[[], _Result]) -> Future[_Result]:
+        future: Future[_Result] = Future()
+
+        def run() -> None:
+            try:
+                future.set_result(function())
+            except Exception as error:
+                future.set_exception(error)
+
+        if self._takes_turns:
+            self._queue.put(run)
+        else:
+            threading.Thread(target=run, name=f"{self._name}-database", daemon=True).start()
+        return future
 
     def _work(self) -> None:
-        while partition := self._queue.get():
-            self._attempt(partition)
+        while work := self._queue.get():
+            work()
 
-    def stop(self) -> None:
+    def drain(self, timeout: float) -> None:
         self.backlog.stop()
-        deadline = time.monotonic() + SHUTDOWN_GRACE
+        deadline = time.monotonic() + timeout
         while self.backlog.is_busy() and time.monotonic() < deadline:
             time.sleep(0.005)
+        if self.backlog.is_busy():
+            log.warning("abandoning handlers that outlasted the shutdown; their events will be delivered again")
+
+    def close(self) -> None:
         for _ in self._threads:
             self._queue.put(None)
+        deadline = time.monotonic() + 0.2
         for thread in self._threads:
-            thread.join(max(0.1, deadline - time.monotonic()))
-        if any(thread.is_alive() for thread in self._threads):
-            log.warning("abandoning handlers that outlasted the shutdown; their events will be delivered again")
+            thread.join(deadline - time.monotonic())
 
 
 class Tasks(Workers):
-    def __init__(self, steps: Steps, policy: Policy, count: int) -> None:
+    def __init__(self, steps: Steps, policy: Policy, count: int, *, takes_turns: bool) -> None:
         super().__init__(steps, policy, count, self._submit)
         self._loop, self._context = asyncio.get_running_loop(), copy_context()
-        self._slots = asyncio.Semaphore(count)
+        self._slots, self._takes_turns = asyncio.Semaphore(count), takes_turns
         self._tasks: set[asyncio.Task[Any]] = set()
-        self._canceled = False
+        self._others: set[asyncio.Task[Any]] = set()
+        self._canceled = self._closed = False
 
-    def call(self, function: Callable[[], _Result]) -> _Result:
+    def start(self, function: Callable[[], _Result]) -> Future[_Result]:
         async def run() -> _Result:
-            self._raise_if_canceled()
+            if self._closed:
+                raise asyncio.CancelledError
             if task := asyncio.current_task():
-                self._tasks.add(task)
-                task.add_done_callback(self._tasks.discard)
-            return await greenlet_spawn(function)
+                self._others.add(task)
+                task.add_done_callback(self._others.discard)
+            async with self._slots if self._takes_turns else nullcontext():
+                return await greenlet_spawn(function)
 
-        return asyncio.run_coroutine_threadsafe(run(), self._loop).result()
+        return asyncio.run_coroutine_threadsafe(run(), self._loop)
 
     def _submit(self, partition: Partition) -> None:
         self._loop.call_soon_threadsafe(self._spawn, partition, self._context.copy())
@@ -106,9 +127,9 @@ class Tasks(Workers):
         if self._canceled:
             raise asyncio.CancelledError
 
-    async def stop(self) -> None:
+    async def drain(self, timeout: float) -> None:
         self.backlog.stop()
-        deadline = time.monotonic() + SHUTDOWN_GRACE
+        deadline = time.monotonic() + timeout
         try:
             while (self._tasks or self.backlog.is_busy()) and time.monotonic() < deadline:
                 await asyncio.sleep(0.005)
@@ -118,4 +139,13 @@ class Tasks(Workers):
                 task.cancel()
         if self._tasks:
             log.warning("canceling handlers that outlasted the shutdown; their events will be delivered again")
-            await asyncio.wait(self._tasks, timeout=SHUTDOWN_GRACE / 2)
+            await asyncio.wait(self._tasks, timeout=1)
+
+    async def close(self) -> None:
+        self._closed = True
+        try:
+            if self._others:
+                await asyncio.wait(self._others, timeout=0.2)
+        finally:
+            for task in self._others:
+                task.cancel()

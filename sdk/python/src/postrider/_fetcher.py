@@ -1,0 +1,91 @@
+"""Reads partitions from given offsets, as far as the backlog has room.
+
+Its client joins no group. A member's client could not restart one partition: it refuses a seek after an offset was
+out of range, and a rebalance can undo one.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+import confluent_kafka
+from confluent_kafka import Message, TopicPartition
+
+from ._backlog import Backlog
+from ._partition import Place
+from ._record import Record
+
+# All partitions together hold at most about this much, plus one record each.
+_PREFETCH_BYTES = 32 << 20
+_PARTITION_BYTES = 4 << 20
+# With the records that wait behind their keys, they may hold this much.
+_WAITING_BYTES = 64 << 20
+
+
+class Fetcher:
+    def __init__(self, settings: dict[str, Any], backlog: Backlog) -> None:
+        self._settings, self._backlog = settings, backlog
+        self._client = confluent_kafka.Consumer(settings)
+        self._paused: set[Place] = set()
+        self.places: set[Place] = set()
+
+    def start(self, place: Place, offset: int, leader_epoch: int = -1) -> None:
+        self._client.incremental_assign([TopicPartition(*place, offset, leader_epoch=leader_epoch)])
+        self.places.add(place)
+
+    def stop(self, place: Place) -> None:
+        if place in self.places:
+            self._client.incremental_unassign([TopicPartition(*place)])
+            self.places.remove(place)
+            self._resume([place])  # A pause outlives an assignment.
+
+    def renew(self, offsets: Mapping[Place, int]) -> None:
+        """A client can take the leaders of a recreated topic for outdated, because their epochs begin again."""
+        places, self.places, self._paused = self.places, set(), set()
+        self._client = confluent_kafka.Consumer(self._settings)
+        for place in places:
+            self.start(place, offsets[place])
+
+    def close(self) -> None:
+        del self._client
+
+    def poll(self, timeout: float) -> Message | None:
+        return self._client.poll(timeout)
+
+    def add(self, record: Record) -> None:
+        place = record.topic, record.partition
+        self._backlog.add(record)
+        if self._fill(place) > 1 and place not in self._paused:
+            self._client.pause([TopicPartition(*place)])
+            self._paused.add(place)
+
+    def resume_drained(self) -> None:
+        self._resume([place for place in self._paused if self._fill(place) <= 0.5])
+
+    def positions(self) -> dict[Place, int]:
+        """They pass transaction markers, and are negative until something has been read."""
+        found = self._client.position([TopicPartition(*place) for place in self.places]) if self.places else []
+        return {(p.topic, p.partition): p.offset for p in found}
+
+    def log_end(self, place: Place) -> int:
+        return self._client.get_watermark_offsets(TopicPartition(*place), cached=True)[1] if place in self.places else 0
+
+    def _resume(self, places: list[Place]) -> None:
+        if places := [place for place in places if place in self._paused]:
+            self._client.resume([TopicPartition(*place) for place in places])
+            self._paused.difference_update(places)
+
+    def _fill(self, place: Place) -> float:
+        """Returns how much of its share a partition holds."""
+        (fresh, unfinished), count = self._backlog.sizes(place), max(1, len(self.places))
+        return max(fresh / min(_PARTITION_BYTES, _PREFETCH_BYTES / count), unfinished / (_WAITING_BYTES / count))
+
+
+def record_of(message: Message, place: Place, group: str) -> Record:
+    headers: Any
+    try:
+        headers = message.headers() or []
+    except (UnicodeDecodeError, SystemError):  # The client decodes the names, and fails on any that is not UTF-8.
+        headers = None
+    epoch, seconds = message.leader_epoch(), message.timestamp()[1] / 1000
+    offset, epoch = message.offset() or 0, -1 if epoch is None else epoch
+    return Record(group, *place, offset, message.key(), message.value(), headers, seconds, epoch)

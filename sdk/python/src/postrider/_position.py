@@ -1,0 +1,63 @@
+"""Names a partition's row, reads an offset's mark, and decides where the partition starts. It does no I/O.
+
+The row has the offset before which this database has finished everything. Kafka's only says what some member has read.
+"""
+
+import json
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Literal
+
+NONE = -1  # It stands for an offset or a row that does not exist.
+METADATA_PREFIX = "postrider waiting="
+
+Row = tuple[str, str]  # These are its stream and its key.
+# A member has "saved" the offset in its database, which need not be this one. A "stale" one is of an earlier topic.
+Mark = Literal["unmarked", "saved", "stale"]
+
+
+@dataclass(frozen=True)
+class Facts:
+    """What Kafka says of a partition."""
+
+    offset: int
+    mark: Mark
+    log_start: int
+    log_end: int
+    topic_id: str = ""  # It is in hex, and empty if Kafka has no ids.
+    leader_epoch: int = -1
+    abandoned: bool = False  # The offset's owner did not hand the partition over.
+
+
+def row_of(topic: str, topic_id: str, partition: int) -> Row:
+    return f"position {topic}"[:255], f"{topic_id}:{partition}" if topic_id else str(partition)
+
+
+def fields_of(metadata: str) -> dict[str, Any]:
+    """Ignores what follows the JSON: the client appends a NUL, and can read past the end of metadata that has none."""
+    with suppress(ValueError, RecursionError):
+        if metadata.startswith(METADATA_PREFIX + "{"):
+            return dict(json.JSONDecoder().raw_decode(metadata, len(METADATA_PREFIX))[0])
+    return {}
+
+
+def mark_of(fields: dict[str, Any], offset: int, topic_id: str) -> Mark:
+    if type(fields.get("position")) is not int or fields["position"] != offset:
+        return "unmarked"
+    return "stale" if topic_id and (fields.get("topic_id") or topic_id) != topic_id else "saved"
+
+
+def start_of(facts: Facts, row: int) -> tuple[int, int]:
+    """Returns where to read from, and the value to which the row must first be raised.
+
+    If that is below the log's start, unread records are gone. A start beyond its end means that it was truncated.
+    """
+    offset = NONE if facts.mark == "stale" else facts.offset
+    # Members without positions stop before the last transaction marker.
+    if facts.mark == "unmarked" and 0 <= offset == facts.log_start - 1:
+        offset += 1
+    if offset <= facts.log_end and (facts.mark == "unmarked" or row == NONE):
+        row = max(row, offset)
+    if row == NONE:
+        return max(facts.log_start, offset), facts.log_start
+    return max(facts.log_start, min(offset, row)), row

@@ -1,0 +1,105 @@
+"""The group's positions in inbox_watermarks, and the statements of one round."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any
+
+from sqlalchemy import Connection, text
+
+from ._database import database_of
+from ._position import NONE, Facts, Row, start_of
+
+# A row is raised to the second value if it has reached the first. One below that has been restored from a backup.
+Rises = Mapping[Row, tuple[int, int]]
+
+_MAX_ROWS = 200  # This keeps a statement within SQLite's limit on the depth of an expression.
+_NOW = {"postgres": "clock_timestamp()", "sqlite": "strftime('%Y-%m-%dT%H:%M:%fZ', 'now')"}
+_READ = text(
+    "SELECT stream, record_key, version FROM inbox_watermarks "
+    "WHERE consumer_group = :group AND stream > 'position ' AND stream < 'position!'"
+)
+
+
+class PositionTable:
+    def __init__(self, connection: Connection, group: str) -> None:
+        self._connection, self._group, self._database = connection, group, database_of(connection.dialect)
+        self._mysql = self._database in ("mysql", "mariadb")
+
+    def round(self, rises: Rises, starts: Mapping[Row, Facts], *, may_rise: bool) -> tuple[dict[Row, int], set[Row]]:
+        """Returns the group's rows, and those that were missing."""
+        if may_rise:
+            self._raise(rises)
+        rows = self._read()
+        needed = {row: start_of(facts, rows.get(row, NONE))[1] for row, facts in starts.items()}
+        missing = {row: (NONE, to) for row, (_, to) in rises.items() if row not in rows}
+        missing |= {row: (NONE, to) for row, to in needed.items() if row not in rows}
+        low = {row: (rows[row], to) for row, to in needed.items() if rows.get(row, to) < to}
+        self._insert(missing)
+        self._raise(low)
+        return self._read() if missing or low else rows, set(missing)
+
+    def _read(self) -> dict[Row, int]:
+        found = self._connection.execute(_READ, {"group": self._group})
+        return {(_text(stream), _text(key)): version for stream, key, version in found}
+
+    def _insert(self, rises: Rises) -> None:
+        conflict = "ON DUPLICATE KEY UPDATE version = version" if self._mysql else "ON CONFLICT DO NOTHING"
+        for numbers, arguments in self._chunks(rises):
+            values = ", ".join(f"(:group, :stream{n}, :key{n}, :to{n})" for n in numbers)
+            insert = f"INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES {values}"
+            self._connection.execute(text(f"{insert} {conflict}"), arguments)
+
+    def _raise(self, rises: Rises) -> None:
+        # A scan would wait for the rows that handlers hold as watermarks.
+        table = "inbox_watermarks FORCE INDEX (PRIMARY)" if self._mysql else "inbox_watermarks"
+        now = _NOW.get(self._database, "UTC_TIMESTAMP(6)")
+        for numbers, arguments in self._chunks({row: rise for row, rise in rises.items() if rise[0] < rise[1]}):
+            rows = [(n, f"stream = :stream{n} AND record_key = :key{n}") for n in numbers]
+            cases = " ".join(f"WHEN {row} THEN :to{n}" for n, row in rows)
+            guards = " OR ".join(f"({row} AND version >= :from{n} AND version < :to{n})" for n, row in rows)
+            update = f"UPDATE {table} SET updated_at = {now}, version = CASE {cases} ELSE version END"
+            self._connection.execute(text(f"{update} WHERE consumer_group = :group AND ({guards})"), arguments)
+
+    def _chunks(self, rises: Rises) -> Iterator[tuple[range, dict[str, object]]]:
+        rows = sorted(rises)
+        for first in range(0, len(rows), _MAX_ROWS):
+            chunk = rows[first : first + _MAX_ROWS]
+            arguments: dict[str, object] = {"group": self._group}
+            for n, row in enumerate(chunk):
+                arguments |= zip((f"stream{n}", f"key{n}", f"from{n}", f"to{n}"), (*row, *rises[row]), strict=True)
+            yield range(len(chunk)), arguments
+
+
+@contextmanager
+def autocommit(connection: Connection) -> Iterator[None]:
+    """Lets a member that freezes hold no lock. SQLAlchemy's option would reset the session's isolation level too."""
+    if connection.dialect.name == "sqlite":  # The service may send its own BEGIN.
+        with connection.begin():
+            yield
+        return
+    _set_autocommit(connection, True)
+    try:
+        with connection.begin():
+            yield
+    finally:
+        if not connection.invalidated:
+            _set_autocommit(connection, False)
+
+
+def _set_autocommit(connection: Connection, on: bool) -> None:
+    driver: Any = connection.connection.dbapi_connection
+    try:
+        if callable(driver.autocommit):
+            driver.autocommit(on)
+        else:
+            driver.commit()  # A hook of the pool may have begun a transaction.
+            driver.autocommit = on
+    except BaseException as error:
+        connection.invalidate()
+        if isinstance(error, Exception):
+            raise ConnectionError(str(error)) from error
+        raise
+
+
+def _text(value: str | bytes) -> str:
+    return value.decode() if isinstance(value, bytes) else value
