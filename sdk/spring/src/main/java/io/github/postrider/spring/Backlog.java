@@ -160,6 +160,25 @@ final class Backlog {
         return partition == null ? new Sizes(0, 0) : new Sizes(partition.freshBytes, partition.bytes);
     }
 
+    /** Returns the oldest unfinished record, or null. */
+    synchronized Delivery oldest(TopicPartition place) {
+        Partition partition = partitions.get(place);
+        return partition == null ? null : partition.oldest();
+    }
+
+    /** Reports whether more than this many bytes wait only for their turn, in enough partitions for every worker. */
+    synchronized boolean hasWorkBeyond(long bytes) {
+        var moving = partitions.values().stream().filter(Partition::isMoving).mapToLong(it -> it.freshBytes)
+                .summaryStatistics();
+        return moving.getCount() >= workers && moving.getSum() > bytes;
+    }
+
+    /** Reports whether a dead letter is on its way, and would be written again if its record were dropped. */
+    synchronized boolean isWriting(TopicPartition place) {
+        return partitions.containsKey(place) && partitions.get(place).heads()
+                .anyMatch(head -> head.step == Step.PARK || (head.step != Step.ATTEMPT && head.outages == 0));
+    }
+
     /** Describes the partitions that have unfinished records. */
     synchronized Map<TopicPartition, Snapshot> snapshots() {
         var snapshots = new HashMap<TopicPartition, Snapshot>();

@@ -18,6 +18,9 @@ record DatabaseError(SQLException error) {
     private static final String TIMEOUT = "SQLSTATE (57014|25P0[34]|26000|42P05|08...|53...|58...|70100)"
             + "|MySQL (1037|1038|1041|1180|1317|1412|1615|1969|3024|3100)";
     private static final String DISCONNECT = "SQLSTATE 57...|MySQL (1927|4031)";
+    // No connection can be made or it was lost, or the database is read-only or lacks a table.
+    private static final String OUTAGE = "SQLSTATE (28...|3D000|53300|55000|57P0.|25006|42P01)"
+            + "|MySQL (1040|1044|1045|1047|1049|1053|1146|1290|1792|1836|1927|4031)";
     // The routines tell errors with one code apart in any language of the server.
     private static final String GRANT_CHECKS = "aclcheck_error(_col)?|nextval_internal|currval_oid|lastval|do_setval";
     private static final Map<String, Pattern> CONSTRAINTS = Map.of(
@@ -37,6 +40,12 @@ record DatabaseError(SQLException error) {
         return errors.stream().filter(e -> e instanceof SQLException sql && sql.getSQLState() != null
                         && !(e.getCause() instanceof SQLException))
                 .map(e -> new DatabaseError((SQLException) e)).findFirst().orElse(null);
+    }
+
+    /** A pool that is only full has no code to repeat. */
+    static boolean isOutage(SQLException error) {
+        return Objects.toString(error.getSQLState(), "").startsWith("08")
+                || "Connection is closed".equals(error.getMessage()) || new DatabaseError(error).code().matches(OUTAGE);
     }
 
     String code() {

@@ -27,12 +27,15 @@ final class Delivery {
     private static final Pattern CONTROL = Pattern.compile("\\p{Cc}");
     // This is about what the JVM needs for a record beside its bytes.
     private static final int OVERHEAD_BYTES = 1024;
+    private static final int HEADER_OVERHEAD_BYTES = 100;
 
     final ConsumerRecord<byte[], byte[]> record;
     final TopicPartition partition;
     final boolean replayed;
     final String originTopic;
     final long size;
+    /** It is null for a replay. */
+    final Track track;
     // These two are null if they are missing or unusable.
     final String id;
     final String type;
@@ -49,6 +52,10 @@ final class Delivery {
     Duration failingFor = Duration.ZERO;
     Instant firstFailure;
     boolean disconnected;
+    /** Whether the last attempt reached the handler. */
+    boolean handled;
+    /** Whether the log has named it as a possible cause of the previous owner's death. */
+    boolean named;
     /** Whether the inbox has taken it for new. */
     boolean unapplied;
     /** The processed_at of the inbox row that the last unfinished attempt inserted. */
@@ -58,7 +65,12 @@ final class Delivery {
     volatile String lastFailure;
 
     Delivery(ConsumerRecord<byte[], byte[]> record, String replayTopic) {
+        this(record, replayTopic, null);
+    }
+
+    Delivery(ConsumerRecord<byte[], byte[]> record, String replayTopic, Track track) {
         this.record = record;
+        this.track = track;
         partition = new TopicPartition(record.topic(), record.partition());
         replayed = record.topic().equals(replayTopic);
         originTopic = Objects.requireNonNullElse(earlier("postrider_dead_topic"), record.topic());
@@ -71,7 +83,7 @@ final class Delivery {
         type = header("event_type", "ce_type", "eventType");
         long bytes = OVERHEAD_BYTES + length(record.key()) + length(record.value());
         for (var header : record.headers()) {
-            bytes += length(header.value());
+            bytes += HEADER_OVERHEAD_BYTES + header.key().length() + length(header.value());
         }
         size = bytes;
     }
@@ -85,6 +97,11 @@ final class Delivery {
             }
         }
         return null;
+    }
+
+    /** Whether the partition's previous owner can have had it. */
+    boolean isInherited() {
+        return track == null || record.offset() < track.log().end();
     }
 
     boolean isDiscard() {

@@ -91,6 +91,17 @@ final class Failure extends RuntimeException {
                 + "outlast idle_in_transaction_session_timeout, wait_timeout or a time limit of its own", error);
     }
 
+    /** The consumer's own statements quote no row, so their errors keep their text. */
+    static Failure unusable(Throwable error) {
+        String text = error instanceof SQLException ? Delivery.printable(": " + error.getMessage()) : "";
+        return new Failure(Kind.UNAVAILABLE, "cannot use the inbox" + text, error);
+    }
+
+    /** For an error of the consumer's own statements, reports whether the database did not answer. */
+    boolean isOutage() {
+        return tree(getCause()).stream().anyMatch(e -> e instanceof SQLException sql && DatabaseError.isOutage(sql));
+    }
+
     Duration requestedDelay() {
         return tree(getCause()).stream().filter(RetryAfterException.class::isInstance)
                 .map(request -> ((RetryAfterException) request).delay).findFirst().orElseThrow();

@@ -9,7 +9,7 @@ final class Grants {
 
     private Grants() {}
 
-    static Void check(Sql sql) throws SQLException {
+    static Void check(Sql sql, boolean positions) throws SQLException {
         boolean mysql = sql.database().isMySqlOrMariaDb();
         String user = sql.texts(mysql ? "SELECT current_user()" : "SELECT quote_ident(current_user)").get(0);
         user = mysql ? "`" + user.replace("`", "``").replaceFirst("@(?!.*@)", "`@`") + "`" : user;
@@ -18,6 +18,10 @@ final class Grants {
         check(sql, user, "inbox_parked", "SELECT, INSERT, DELETE" + (mysql ? ", UPDATE" : ""),
                 INSERT + (mysql ? " ON DUPLICATE KEY UPDATE inbox_parked.topic = ''" : ""),
                 "DELETE FROM %s WHERE 1 = 0");
+        if (positions) {
+            check(sql, user, "inbox_watermarks", "SELECT, INSERT, UPDATE", INSERT,
+                    "UPDATE %s SET version = version, updated_at = updated_at WHERE 1 = 0");
+        }
         return null;
     }
 

@@ -6,6 +6,7 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -36,6 +37,8 @@ final class Inbox {
             "the handler rolled back or caught a database error; let such errors propagate";
 
     final Parked parked;
+    /** It is told when the database did not answer before a handler began. */
+    volatile Consumer<Failure> onOutage = failure -> {};
     private final PostriderProperties properties;
     private final DataSource dataSource;
     private final PlatformTransactionManager transactions;
@@ -58,7 +61,9 @@ final class Inbox {
         if (isIgnored(delivery) && !delivery.replayed) {
             return Outcome.IGNORED;
         }
+        delivery.handled = false;
         try {
+            requireUnheld(delivery);
             describeOutboxes();
             Standing standing = parked.lookUp(delivery);
             // Only its replay may apply a parked event.
@@ -67,13 +72,19 @@ final class Inbox {
             // A handler may have restored its interrupt, which would fail the pool's next connection.
             Thread.interrupted();
             Failure failure = closed ? new Failure(Kind.UNAVAILABLE, STOPPED, e) : Failure.of(e);
+            if (!delivery.handled && failure.isOutage()) {
+                onOutage.accept(failure);
+            }
             throw hasSurvived(delivery) ? partlyApplied(failure.getCause()) : failure;
         }
     }
 
     /** Runs the consumer's own work, whose failure never makes a dead letter, in a transaction of its own. */
     <T> T apart(Sql.Work<T> work) {
-        TransactionStatus status = begin();
+        return finish(begin(), work);
+    }
+
+    private <T> T finish(TransactionStatus status, Sql.Work<T> work) {
         try {
             T result = work.run(sql(current()));
             transactions.commit(status);
@@ -82,14 +93,8 @@ final class Inbox {
             if (!status.isCompleted()) {
                 rollBack(status, e);
             }
-            throw e instanceof Failure failure ? failure : unusable(e);
+            throw e instanceof Failure failure ? failure : Failure.unusable(e);
         }
-    }
-
-    /** The consumer's own statements quote no row, so their errors keep their text. */
-    private static Failure unusable(Exception error) {
-        String text = error instanceof SQLException ? Delivery.printable(": " + error.getMessage()) : "";
-        return new Failure(Kind.UNAVAILABLE, "cannot use the inbox" + text, error);
     }
 
     boolean isIgnored(Delivery delivery) {
@@ -118,14 +123,15 @@ final class Inbox {
 
     /** TransactionTemplate is not used, because it can log the handler's exception. */
     private Outcome inTransaction(Delivery delivery, Standing standing) {
-        TransactionStatus status = begin();
+        TransactionStatus status = beginAttempt(delivery.track);
         DatabaseTransaction transaction;
         Outcome outcome;
         try {
             transaction = current();
+            requireUnheld(delivery);
             outcome = claim(transaction, delivery, standing);
             if (outcome == Outcome.APPLIED) {
-                handlers.handle(delivery);
+                handle(delivery);
                 requireUnmarked(transaction);
                 // Within the commit, Spring could log a failed flush's message, or replace it with the rollback's.
                 transaction.flushChanges();
@@ -147,6 +153,37 @@ final class Inbox {
                     delivery, e.getClass().getName());
         }
         return outcome;
+    }
+
+    /** Doubts are settled in another transaction, because on MySQL a read would start the handler's snapshot. */
+    private TransactionStatus beginAttempt(Track track) {
+        TransactionStatus status = begin();
+        if (track == null || !track.isInDoubt()) {
+            return status;
+        }
+        finish(status, sql -> track.verify(new PositionTable(sql, properties.group())));
+        return begin();
+    }
+
+    private static void requireUnheld(Delivery delivery) {
+        if (delivery.track != null) {
+            delivery.track.requireUnheld();
+        }
+    }
+
+    private void handle(Delivery delivery) throws Exception {
+        boolean suspect = delivery.track != null && delivery.track.suspect;
+        if (suspect && delivery.isInherited() && !delivery.named) {
+            delivery.named = true;
+            delivery.withFields(log.atWarn(), properties.group(), null).log("running the handler of {} at {}, whose "
+                    + "previous owner did not hand the partition over; if the process dies again, this event may be "
+                    + "the cause; see docs/consume/failures.md#skipping-an-event", delivery, delivery.position());
+        }
+        delivery.handled = true;
+        handlers.handle(delivery);
+        if (suspect) {
+            delivery.track.suspect = false;
+        }
     }
 
     /** Keeps the handlers that are still running from committing, because the beans that they use are closing. */
@@ -184,7 +221,7 @@ final class Inbox {
             }
             return Outcome.APPLIED;
         } catch (SQLException e) {
-            throw unusable(e);
+            throw Failure.unusable(e);
         }
     }
 

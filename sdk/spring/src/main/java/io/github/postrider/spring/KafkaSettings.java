@@ -58,6 +58,26 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
         }
     }
 
+    /** Returns the consumer's settings with a limit on the records of one poll. */
+    Map<String, Object> consumer(int records) {
+        var config = new HashMap<>(consumer);
+        config.merge("max.poll.records", records, (own, limit) -> Math.min(number(own), records));
+        return config;
+    }
+
+    /** Returns the settings for asking about the consumer's topics and group, which its own account may do. */
+    Map<String, Object> observer() {
+        var config = new HashMap<>(consumer);
+        config.computeIfPresent("client.id", (key, id) -> id + "-positions");
+        config.put("request.timeout.ms", 5_000);
+        config.put("default.api.timeout.ms", 15_000);
+        return config;
+    }
+
+    private static int number(Object setting) {
+        return Integer.parseInt(setting.toString().strip());
+    }
+
     private static Map<String, Object> consumer(Map<String, Object> config, String group) {
         config.put("group.id", group);
         // The relay publishes in Kafka transactions, and the aborted ones must stay hidden.
@@ -69,6 +89,8 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
         config.put("value.deserializer", ByteArrayDeserializer.class);
         // A resumed partition is fetched only after the broker has answered for the idle ones.
         config.putIfAbsent("fetch.max.wait.ms", 100);
+        // The client finds new partitions only when it refreshes its metadata.
+        config.putIfAbsent("metadata.max.age.ms", 10_000);
         // Under the newer group protocol, the broker sets the timeout and the client refuses one.
         if (!"consumer".equalsIgnoreCase(String.valueOf(config.get("group.protocol")))
                 && !config.containsKey("heartbeat.interval.ms")) {

@@ -1,14 +1,12 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.spring.Partition.Snapshot;
-import io.github.postrider.spring.PostriderConsumer.Deleted;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
-import java.util.Set;
+import java.util.Objects;
+import java.util.Optional;
 import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
@@ -23,53 +21,56 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * One membership of the consumer group: fetching, pausing, rebalances and offsets. Only the polling thread calls it.
+ * One membership of the consumer group: its rebalances and offsets. Only the polling thread calls it.
  *
  * <p>Spring's listener container is not used, because it runs handlers on the polling thread. One that hangs would
  * stop the member's other partitions, and keep it from leaving the group.
  */
 final class Member implements ConsumerRebalanceListener, AutoCloseable {
     private static final Logger log = LoggerFactory.getLogger(Member.class);
-    // All partitions together hold about this much, plus one poll's records.
-    private static final long PREFETCH_BYTES = 32 << 20;
-    private static final long PARTITION_BYTES = 4 << 20;
-    // With the records that wait behind their keys, they may hold this much.
-    private static final long WAITING_BYTES = 64 << 20;
     private static final Duration POLL = Duration.ofMillis(100);
+    private static final Duration STARTING_POLL = Duration.ofMillis(10);
     private static final Duration COMMIT_INTERVAL = Duration.ofMillis(500);
     // A revocation waits this long for running handlers, so that the next owner does not repeat their events.
     private static final Duration REVOKE_GRACE = Duration.ofSeconds(3);
     private static final Duration KAFKA_TIMEOUT = Duration.ofSeconds(5);
     private static final String JOINING = "it has not joined its group yet";
 
+    /** What an offset's metadata has. It has less each time that the broker refuses it as too long. */
+    private enum Detail { REPORT, NAMES, MARK, NOTHING }
+
     private final Consumer<byte[], byte[]> consumer;
     private final PostriderProperties properties;
     private final Backlog backlog;
     private final Parked parked;
+    private final Intake intake;
+    private final Positions positions;
     private final Duration maxPollInterval;
-    private final java.util.function.Consumer<Deleted> onDeleted;
     private final Map<TopicPartition, OffsetAndMetadata> committed = new HashMap<>();
     private long lastCommit = System.nanoTime();
     private boolean subscribed;
     private boolean closing;
-    private boolean metadataRefused;
+    private Duration closeTimeout = KAFKA_TIMEOUT;
+    private Detail detail = Detail.REPORT;
     private volatile Map<TopicPartition, Long> lags = Map.of();
     private volatile String membership = JOINING;
     private volatile boolean connected = true;
 
     Member(Consumer<byte[], byte[]> consumer, PostriderProperties properties, Backlog backlog, Parked parked,
-            Duration maxPollInterval, java.util.function.Consumer<Deleted> onDeleted) {
+            Intake intake, Positions positions, Duration maxPollInterval) {
         this.consumer = consumer;
         this.properties = properties;
         this.backlog = backlog;
         this.parked = parked;
+        this.intake = intake;
+        this.positions = positions;
         this.maxPollInterval = maxPollInterval;
-        this.onDeleted = onDeleted;
     }
 
     /** Says why the member has no partitions or cannot fetch, or returns null. Any thread may ask. */
     String error() {
-        return connected ? membership : "it cannot reach Kafka";
+        return Stream.of(connected ? membership : "it cannot reach Kafka", positions.error(), intake.error())
+                .filter(Objects::nonNull).findFirst().orElse(null);
     }
 
     /** Returns how many records of each partition are not finished. Any thread may ask. */
@@ -91,7 +92,11 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
                     Stream.concat(properties.topics().stream(), Stream.of(properties.replayTopic())).toList(), this);
             subscribed = true;
         }
-        limitPrefetch();
+        // A start is committed before its first handler runs, which may kill the process.
+        if (positions.step()) {
+            commitInBackground();
+        }
+        intake.limit(positions::mayFetch);
         fetch();
         if (System.nanoTime() - lastCommit >= COMMIT_INTERVAL.toNanos()) {
             lastCommit = System.nanoTime();
@@ -112,30 +117,10 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
         }
     }
 
-    private void limitPrefetch() {
-        Set<TopicPartition> assigned = consumer.assignment();
-        Set<TopicPartition> paused = consumer.paused();
-        double count = Math.max(1, assigned.size());
-        for (TopicPartition partition : assigned) {
-            var sizes = backlog.sizes(partition);
-            double fill = Math.max(sizes.fresh() / Math.min(PARTITION_BYTES, PREFETCH_BYTES / count),
-                    sizes.unfinished() / (WAITING_BYTES / count));
-            if (fill > 1 && !paused.contains(partition)) {
-                consumer.pause(List.of(partition));
-            } else if (fill <= 0.5 && paused.contains(partition)) {
-                consumer.resume(List.of(partition));
-            }
-        }
-    }
-
     /** The client does not reset an offset by itself, so that deleted records cannot be skipped unnoticed. */
     private void fetch() {
         try {
-            var deliveries = new ArrayList<Delivery>();
-            consumer.poll(POLL).forEach(record -> deliveries.add(new Delivery(record, properties.replayTopic())));
-            if (!deliveries.isEmpty()) {
-                backlog.add(deliveries);
-            }
+            intake.fetch(positions.isStarting() ? STARTING_POLL : POLL, positions::track);
         } catch (NoOffsetForPartitionException e) {
             consumer.seekToBeginning(e.partitions());
         } catch (OffsetOutOfRangeException e) {
@@ -148,27 +133,35 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
 
     private void reset(TopicPartition partition, long wanted, long start, OffsetAndMetadata divergent) {
         if (wanted < start) {
-            onDeleted.accept(new Deleted(partition.topic(), partition.partition(), wanted, start - 1));
+            positions.onDeleted(partition, wanted, start);
         } else {
             log.warn("{} has lost its end or was created anew, so the consumer goes back from offset {}; "
                     + "the inbox skips what was applied", partition, wanted);
+            intake.seek(partition, divergent != null ? divergent : new OffsetAndMetadata(start));
         }
-        consumer.seek(partition, divergent != null ? divergent : new OffsetAndMetadata(start));
     }
 
     private void commitInBackground() {
-        Map<TopicPartition, OffsetAndMetadata> offsets = offsets(consumer.assignment(), true);
         var measured = new HashMap<TopicPartition, Long>();
-        offsets.forEach((partition, done) -> consumer.currentLag(partition).ifPresent(unfetched -> measured.put(
-                partition, Math.max(0, unfetched + consumer.position(partition, Duration.ZERO) - done.offset()))));
+        for (TopicPartition partition : consumer.assignment()) {
+            long next = positions.hasStarted(partition) ? intake.next(partition) : Position.NONE;
+            if (next != Position.NONE) {
+                consumer.currentLag(partition).ifPresent(unfetched ->
+                        measured.put(partition, Math.max(0, unfetched + next - intake.finished(partition))));
+            }
+        }
         lags = measured;
+        Map<TopicPartition, OffsetAndMetadata> offsets = offsets(consumer.assignment(), false);
         offsets.entrySet().removeAll(committed.entrySet());
         if (!offsets.isEmpty()) {
             committed.putAll(offsets);
+            Detail sent = detail;
             consumer.commitAsync(offsets, (ignored, failure) -> {
                 if (failure != null) {
                     offsets.keySet().forEach(committed::remove);
-                    metadataRefused |= failure instanceof OffsetMetadataTooLarge;
+                    if (failure instanceof OffsetMetadataTooLarge && detail == sent && sent != Detail.NOTHING) {
+                        detail = Detail.values()[sent.ordinal() + 1];
+                    }
                     log.debug("cannot commit offsets, retrying: {}", failure.toString());
                 }
             });
@@ -176,22 +169,30 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     }
 
     /** Returns where a new owner would start. A last commit has no report, which must not outlast its owner. */
-    private Map<TopicPartition, OffsetAndMetadata> offsets(Collection<TopicPartition> partitions, boolean reports) {
+    private Map<TopicPartition, OffsetAndMetadata> offsets(Collection<TopicPartition> partitions, boolean last) {
         var offsets = new HashMap<TopicPartition, OffsetAndMetadata>();
         Map<TopicPartition, Snapshot> snapshots = backlog.snapshots();
         for (TopicPartition partition : partitions) {
+            Track track = positions.track(partition);
+            long offset = track == null ? intake.finished(partition) : positions.committable(track);
+            if (offset == Position.NONE) {
+                continue;
+            }
             Snapshot snapshot = snapshots.get(partition);
             Delivery first = snapshot == null ? null : snapshot.oldest();
-            String metadata = metadataRefused ? "" : reports && first != null
-                    ? Reports.metadata(properties.deadTopic(), snapshot) : Reports.plain(properties.deadTopic());
-            try {
-                // The position is past any marker, so the deletion of a marker is not mistaken for a loss.
-                long position = consumer.position(partition, Duration.ZERO);
-                offsets.put(partition, first == null ? new OffsetAndMetadata(position, metadata)
-                        : new OffsetAndMetadata(first.record.offset(), first.record.leaderEpoch(), metadata));
-            } catch (KafkaException e) {
-                log.trace("{} has no position yet", partition);
-            }
+            String mark = track == null ? ""
+                    : Position.mark(properties.continueOnLoss() ? Position.NONE : offset, track.topicId);
+            String fields = mark + (track == null || last ? "" : Position.owned());
+            String metadata = switch (detail) {
+                case REPORT, NAMES -> first == null || last || detail == Detail.NAMES
+                        ? Reports.plain(properties.deadTopic(), fields)
+                        : Reports.metadata(properties.deadTopic(), fields, snapshot);
+                case MARK -> Reports.bare(mark);
+                case NOTHING -> "";
+            };
+            offsets.put(partition, new OffsetAndMetadata(offset,
+                    first != null && first.record.offset() == offset ? first.record.leaderEpoch() : Optional.empty(),
+                    metadata));
         }
         return offsets;
     }
@@ -200,18 +201,19 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
         membership = null;
         partitions.forEach(partition -> parked.forget(partition.topic()));
+        partitions.stream().filter(it -> !it.topic().equals(properties.replayTopic())).forEach(positions::add);
         log.info("this member of the group {} reads {}", properties.group(), consumer.assignment());
     }
 
     @Override
     public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
-        if (!closing) {
+        if (!closing && !intake.isTorn()) {
             try {
                 backlog.leave(partitions, REVOKE_GRACE);
+                commit(partitions, REVOKE_GRACE, KAFKA_TIMEOUT);
             } catch (InterruptedException e) {
                 Thread.currentThread().interrupt();
             }
-            commit(partitions);
         }
         onPartitionsLost(partitions);
     }
@@ -219,23 +221,33 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     @Override
     public void onPartitionsLost(Collection<TopicPartition> partitions) {
         backlog.drop(partitions);
-        partitions.forEach(committed::remove);
+        for (TopicPartition partition : partitions) {
+            committed.remove(partition);
+            positions.remove(partition);
+            intake.forget(partition);
+        }
     }
 
-    private void commit(Collection<TopicPartition> partitions) {
+    private void commit(Collection<TopicPartition> partitions, Duration forDatabase, Duration forKafka)
+            throws InterruptedException {
         try {
-            var offsets = offsets(partitions, false);
+            positions.lastRound(partitions, forDatabase);
+            var offsets = offsets(partitions, true);
             if (!offsets.isEmpty()) {
-                consumer.commitSync(offsets, KAFKA_TIMEOUT);
+                consumer.commitSync(offsets, forKafka);
             }
         } catch (KafkaException e) {
             log.warn("cannot commit offsets, so the inbox will skip some events again: {}", e.toString());
         }
     }
 
-    /** Commits the offsets of the finished records. After a failed step, records may be missing from the backlog. */
-    void finish() {
-        commit(consumer.assignment());
+    /**
+     * Commits the offsets of the finished records, and leaves enough of the time for closing. After a failed step,
+     * records may be missing from the backlog.
+     */
+    void finish(Duration limit) throws InterruptedException {
+        closeTimeout = limit.dividedBy(4);
+        commit(consumer.assignment(), closeTimeout, limit.dividedBy(3));
     }
 
     /** Leaves the group without committing. */
@@ -243,6 +255,6 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     public void close() {
         closing = true;
         backlog.dropAll();
-        consumer.close(KAFKA_TIMEOUT);
+        consumer.close(closeTimeout);
     }
 }

@@ -97,6 +97,15 @@ final class Partition {
         bytes -= delivery.size;
     }
 
+    Delivery oldest() {
+        return unfinished.isEmpty() ? null : unfinished.iterator().next();
+    }
+
+    /** Whether it has records that need only a worker and the database. */
+    boolean isMoving() {
+        return !fresh.isEmpty() && waiting.size() < MAX_WAITING_KEYS;
+    }
+
     Snapshot snapshot(long now) {
         var behind = new HashMap<Delivery, Integer>();
         waiting.values().forEach(queue -> behind.put(queue.getFirst(), queue.size() - 1));
@@ -111,8 +120,7 @@ final class Partition {
             }
         });
         blockers.sort(Comparator.comparingLong(blocker -> blocker.delivery().record.offset()));
-        return unfinished.isEmpty() ? new Snapshot(null, 0, blockers)
-                : new Snapshot(unfinished.iterator().next(), now - moved, blockers);
+        return new Snapshot(oldest(), unfinished.isEmpty() ? 0 : now - moved, blockers);
     }
 
     private Object key(Delivery delivery) {

@@ -1,21 +1,27 @@
 package io.github.postrider.spring;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static java.util.concurrent.TimeUnit.SECONDS;
 
-import io.github.postrider.spring.PostriderConsumer.Deleted;
 import io.github.postrider.spring.PostriderConsumer.Status;
 import java.time.Duration;
-import java.util.Deque;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.ConcurrentLinkedDeque;
+import java.util.Objects;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Semaphore;
 import java.util.function.Function;
+import java.util.stream.Stream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.common.errors.FencedInstanceIdException;
+import org.apache.kafka.common.errors.InconsistentGroupProtocolException;
 import org.apache.kafka.common.errors.RetriableException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -27,9 +33,9 @@ import org.springframework.core.NestedExceptionUtils;
  */
 final class Poller {
     private static final Logger log = LoggerFactory.getLogger(Poller.class);
-    private static final Duration SHUTDOWN_GRACE = Duration.ofSeconds(10);
+    // This much of a shutdown, or a third of a short one, is kept for committing and leaving the group.
+    private static final Duration LEAVING = Duration.ofSeconds(10);
     private static final int RETRY_SECONDS = 5;
-    private static final int KEPT_DELETIONS = 100;
 
     private final PostriderProperties properties;
     private final KafkaSettings kafka;
@@ -39,7 +45,10 @@ final class Poller {
     private final Thread copier;
     private final Thread thread = new Thread(this::run, "postrider-poller");
     private final CountDownLatch stopping = new CountDownLatch(1);
-    private final Deque<Deleted> deleted = new ConcurrentLinkedDeque<>();
+    private final Rounds rounds;
+    private final Gaps gaps;
+    private boolean singly;
+    private volatile Duration leaving = LEAVING;
     private volatile Member member;
     private volatile String error = "it is waiting for Kafka's first answer";
     private volatile boolean topicsExist;
@@ -48,23 +57,26 @@ final class Poller {
     private volatile String databaseError;
 
     /** Returns at once, and connects in the background. */
-    Poller(PostriderProperties properties, KafkaSettings kafka, Inbox inbox, Metrics metrics, int concurrency,
-            Function<Backlog, Worker> workerOf) {
+    Poller(PostriderProperties properties, KafkaSettings kafka, Inbox inbox, Rounds rounds, Metrics metrics,
+            int concurrency, Function<Backlog, Worker> workerOf) {
         this.properties = properties;
         this.kafka = kafka;
         this.inbox = inbox;
+        this.rounds = rounds;
         this.metrics = metrics;
+        gaps = new Gaps(properties.group());
         var copies = new Semaphore(0);
         backlog = new Backlog(new Policy(properties, System::nanoTime), concurrency, copies::release, System::nanoTime);
         copier = daemon("postrider-dead-letters",
                 new Copier(properties, kafka, backlog, copies, stopping, () -> topicsExist = false));
+        copier.start();
         Worker worker = workerOf.apply(backlog);
         for (int i = 1; i <= concurrency; i++) {
-            daemon("postrider-" + i, worker);
+            daemon("postrider-" + i, worker).start();
         }
         if (metrics.isEnabled()) {
             showMetrics();
-            daemon("postrider-metrics", this::countParkedKeys);
+            daemon("postrider-metrics", this::countParkedKeys).start();
         }
         // A service without a web server lives as long as this thread.
         thread.setDaemon(false);
@@ -72,32 +84,42 @@ final class Poller {
     }
 
     /** A handler or a database that hangs must not keep the JVM from exiting. */
-    private static Thread daemon(String name, Runnable work) {
+    static Thread daemon(String name, Runnable work) {
         var daemon = new Thread(work, name);
         daemon.setDaemon(true);
-        daemon.start();
         return daemon;
     }
 
     /** Handlers are not interrupted, because one that swallows the interrupt would return as if it had finished. */
-    void stop() throws InterruptedException {
+    void stop(Duration limit) throws InterruptedException {
+        leaving = Collections.min(List.of(LEAVING, limit.dividedBy(3)));
         try {
-            for (Delivery unfinished : backlog.stop(SHUTDOWN_GRACE)) {
+            for (Delivery unfinished : backlog.stop(limit.minus(leaving))) {
                 log.warn("the handler of {} has outlasted the shutdown, so it will be delivered again", unfinished);
             }
         } finally {
             inbox.close();
             stopping.countDown();
         }
-        thread.join(SHUTDOWN_GRACE.toMillis() * 2);
-        copier.join(SHUTDOWN_GRACE.toMillis());
+        long deadline = System.nanoTime() + leaving.toNanos();
+        for (Thread each : List.of(thread, copier)) {
+            NANOSECONDS.timedJoin(each, deadline - System.nanoTime());
+            if (each.isAlive()) {
+                log.warn("the shutdown does not wait longer for {}, so offsets may not be committed", each.getName());
+                each.interrupt();
+            }
+        }
     }
 
     Status status() {
         Member current = member;
-        String problem = current == null ? error : current.error();
-        return new Status(current != null, problem != null ? problem : databaseError,
-                Reports.waits(backlog.snapshots()), List.copyOf(deleted));
+        return new Status(current != null, current == null ? error : problem(current),
+                Reports.waits(backlog.snapshots()), gaps.history());
+    }
+
+    private String problem(Member current) {
+        return Stream.of(gaps.error(), current.error(), databaseError).filter(Objects::nonNull).findFirst()
+                .orElse(null);
     }
 
     private void run() {
@@ -111,9 +133,10 @@ final class Poller {
                         log.error("the consumer stays out of its group: {}", error);
                     }
                 } catch (ExecutionException | RuntimeException | Error e) {
-                    error = NestedExceptionUtils.getMostSpecificCause(e).toString();
+                    error = NestedExceptionUtils.getMostSpecificCause(e) + "; " + advice(e);
+                    singly |= e instanceof OutOfMemoryError;
                     if (stopping.getCount() > 0) {
-                        log.error("cannot consume from {}, retrying: {}; check spring.kafka.* and the group's ACLs",
+                        log.error("cannot consume from {}, retrying: {}",
                                 kafka.consumer().get("bootstrap.servers"), error);
                     }
                 }
@@ -121,7 +144,20 @@ final class Poller {
         } catch (InterruptedException e) {
             error = "its thread was interrupted";
             log.error("the consumer has stopped, because {}", error);
+        } finally {
+            rounds.close();
         }
+    }
+
+    private String advice(Throwable failure) {
+        if (failure instanceof OutOfMemoryError) {
+            return singly ? "raise the heap's size" : "from now on, max.poll.records is 1";
+        }
+        if (failure instanceof InconsistentGroupProtocolException) {
+            return "remove partition.assignment.strategy from spring.kafka.*, or name one that all members have";
+        }
+        return failure instanceof FencedInstanceIdException ? "give each replica its own group.instance.id"
+                : "check spring.kafka.* and the group's ACLs";
     }
 
     private void consume() throws ExecutionException, InterruptedException {
@@ -130,28 +166,57 @@ final class Poller {
         if (refusal != null && refusal.getCause() instanceof RetriableException) {
             throw refusal;
         }
-        inbox.apart(Grants::check);
-        var client = new KafkaConsumer<byte[], byte[]>(kafka.consumer());
-        Runnable unbind = metrics.bind(client);
-        try (var joined = new Member(client, properties, backlog, inbox.parked, kafka.maxPollInterval(),
-                this::onDeleted)) {
-            member = joined;
-            long shown = System.nanoTime();
-            while (stopping.getCount() > 0) {
-                joined.step();
-                if (metrics.isEnabled() && System.nanoTime() - shown > SECONDS.toNanos(1)) {
-                    shown = System.nanoTime();
+        awaitGrants();
+        try (var logs = new Logs(Admin.create(kafka.observer()), properties.group())) {
+            var client = new KafkaConsumer<>(kafka.consumer(singly ? 1 : Intake.POLL_RECORDS),
+                    new Intake.Bytes(), new Intake.Bytes());
+            var intake = new Intake(client, properties.replayTopic(), backlog, singly);
+            var positions = new Positions(properties, intake, backlog, inbox.parked, logs, rounds, gaps);
+            inbox.onOutage = positions::onOutage;
+            Runnable unbind = metrics.bind(client);
+            try (var joined = new Member(client, properties, backlog, inbox.parked, intake, positions,
+                    kafka.maxPollInterval())) {
+                member = joined;
+                poll(joined);
+                joined.finish(leaving);
+            } finally {
+                member = null;
+                gaps.closeAll();
+                unbind.run();
+                showMetrics();
+            }
+        }
+    }
+
+    /** A database that hangs must not keep this thread, and so the JVM, from ending. */
+    private void awaitGrants() throws InterruptedException {
+        var checked = rounds.checkGrants();
+        while (!checked.isDone()) {
+            if (stopping.await(10, MILLISECONDS)) {
+                throw new CancellationException("the consumer is stopping");
+            }
+        }
+        try {
+            checked.join();
+        } catch (CompletionException e) {
+            throw e.getCause() instanceof Failure failure ? failure : e;
+        }
+    }
+
+    private void poll(Member joined) throws InterruptedException {
+        long shown = System.nanoTime();
+        while (stopping.getCount() > 0) {
+            joined.step();
+            if (System.nanoTime() - shown > SECONDS.toNanos(1)) {
+                shown = System.nanoTime();
+                gaps.remind();
+                if (metrics.isEnabled()) {
                     showMetrics();
                 }
-                if (!topicsExist && System.nanoTime() - lastTopicCheck > SECONDS.toNanos(RETRY_SECONDS)) {
-                    createTopics();
-                }
             }
-            joined.finish();
-        } finally {
-            member = null;
-            unbind.run();
-            showMetrics();
+            if (!topicsExist && System.nanoTime() - lastTopicCheck > SECONDS.toNanos(RETRY_SECONDS)) {
+                createTopics();
+            }
         }
     }
 
@@ -161,7 +226,7 @@ final class Poller {
         backlog.snapshots().values().stream().flatMap(snapshot -> snapshot.blockers().stream())
                 .filter(blocker -> blocker.waited() >= Reports.OVERDUE_AFTER)
                 .forEach(blocker -> blocked.merge(blocker.delivery().originTopic, 1L, Long::sum));
-        boolean up = current != null && current.error() == null && databaseError == null;
+        boolean up = current != null && problem(current) == null;
         metrics.show(up, current == null ? Map.of() : current.lags(), blocked);
     }
 
@@ -204,15 +269,5 @@ final class Poller {
         } finally {
             lastTopicCheck = System.nanoTime();
         }
-    }
-
-    private void onDeleted(Deleted gap) {
-        deleted.add(gap);
-        if (deleted.size() > KEPT_DELETIONS) {
-            deleted.remove();
-        }
-        log.error("Kafka deleted the offsets {} to {} of {}-{} before the group {} read them; unless they held only "
-                + "markers and aborted records, events are lost; see docs/runbook.md#when-kafka-deletes-unread-records",
-                gap.firstOffset(), gap.lastOffset(), gap.topic(), gap.partition(), properties.group());
     }
 }

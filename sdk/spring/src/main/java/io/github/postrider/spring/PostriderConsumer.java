@@ -1,6 +1,7 @@
 package io.github.postrider.spring;
 
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.List;
 import javax.sql.DataSource;
 import org.slf4j.Logger;
@@ -19,7 +20,7 @@ public final class PostriderConsumer implements SmartLifecycle {
      * What the consumer is doing. Keep it out of readiness probes, or an outage of Kafka takes your service down too.
      *
      * @param running whether it has started, and has subscribed to its topics
-     * @param error why it is not running or cannot reach Kafka, or null
+     * @param error why it is not running, cannot reach Kafka or the database, or has stopped a partition, or null
      * @param deleted the last hundred deletions since the start
      */
     public record Status(boolean running, String error, List<Wait> waiting, List<Deleted> deleted) {}
@@ -43,6 +44,7 @@ public final class PostriderConsumer implements SmartLifecycle {
     private final Tracing tracing;
     private final ApplicationContext context;
     private Metrics metrics;
+    private Duration shutdownTimeout;
     private volatile Poller poller;
     private volatile String whyNotRunning = "it has not been started";
 
@@ -85,10 +87,12 @@ public final class PostriderConsumer implements SmartLifecycle {
         var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers,
                 context.getBeanProvider(Outbox.class).stream().toList());
         var kafka = KafkaSettings.of(context, properties.group());
+        shutdownTimeout = Binder.get(context.getEnvironment())
+                .bind("spring.lifecycle.timeout-per-shutdown-phase", Duration.class).orElse(Duration.ofSeconds(30));
         if (metrics == null) {
             metrics = Libraries.MICROMETER ? MicrometerMetrics.of(context, properties.group()) : new Metrics();
         }
-        poller = new Poller(properties, kafka, inbox, metrics, concurrency,
+        poller = new Poller(properties, kafka, inbox, new Rounds(dataSource, properties), metrics, concurrency,
                 backlog -> new Worker(properties, backlog, inbox, tracing, metrics, context));
     }
 
@@ -103,12 +107,15 @@ public final class PostriderConsumer implements SmartLifecycle {
         }
     }
 
-    /** Waits up to ten seconds for the running handlers, commits the offsets, and leaves the group. */
+    /**
+     * Waits for the running handlers, commits the offsets, and leaves the group, all within
+     * {@code spring.lifecycle.timeout-per-shutdown-phase}.
+     */
     @Override
     public synchronized void stop() {
         try {
             if (poller != null) {
-                poller.stop();
+                poller.stop(shutdownTimeout);
             }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();

@@ -19,6 +19,7 @@ import org.springframework.util.Assert;
  * @param onFailure whether a failed event parks its key behind its dead letter, lets it go on, or holds its partition
  * @param retryFor how long to retry a failing handler, not counting database outages
  * @param unknownTypeFor how long a type without a handler waits for a deploy, once for each type and process
+ * @param continueOnLoss whether to keep no positions in the database, and go on when Kafka has deleted unread records
  * @param initializeSchema when to create the outbox and inbox tables at the start; "embedded" means on H2
  */
 @ConfigurationProperties(prefix = "postrider", ignoreUnknownFields = false)
@@ -30,6 +31,7 @@ record PostriderProperties(
         @DefaultValue("dead-letter") OnFailure onFailure,
         @DefaultValue("15m") @DurationUnit(SECONDS) Duration retryFor,
         @DefaultValue("15m") @DurationUnit(SECONDS) Duration unknownTypeFor,
+        boolean continueOnLoss,
         @DefaultValue("embedded") InitializeSchema initializeSchema) {
 
     enum OnFailure { DEAD_LETTER, SKIP, HOLD }

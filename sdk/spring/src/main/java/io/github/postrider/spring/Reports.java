@@ -26,19 +26,26 @@ final class Reports {
     private static final long STANDING_AFTER = Duration.ofSeconds(3).toNanos();
     // Such a name needs no escapes. Readers find any other in the record.
     private static final Pattern PLAIN = Pattern.compile("[\\w.:/@+= -]{1,100}");
+    private static final String PREFIX = "postrider waiting={";
 
     private Reports() {}
 
-    static String plain(String deadTopic) {
-        return "postrider dead-letter-topic=" + deadTopic;
+    /** Returns the metadata of an offset without a report. Each of the JSON fields is followed by a comma. */
+    static String plain(String deadTopic, String fields) {
+        return fields.isEmpty() ? "postrider dead-letter-topic=" + deadTopic
+                : bare(fields + "\"dead_letter_topic\":\"" + deadTopic + "\",");
+    }
+
+    static String bare(String fields) {
+        return fields.isEmpty() ? "" : PREFIX + fields.substring(0, fields.length() - 1) + "}";
     }
 
     /** Anyone who may describe the group can read this, so it holds no key, payload or error text. */
-    static String metadata(String deadTopic, Snapshot snapshot) {
+    static String metadata(String deadTopic, String fields, Snapshot snapshot) {
         List<Blocker> waiting = snapshot.blockers().stream()
                 .filter(it -> it.waited() >= REPORT_AFTER && !it.delivery().waitsFor.equals("behind")).toList();
         if (waiting.isEmpty() && snapshot.stillFor() < STANDING_AFTER) {
-            return plain(deadTopic);
+            return plain(deadTopic, fields);
         }
         // The oldest event of each kind comes first, so that harmless waits do not crowd out a failure.
         var kinds = new HashSet<String>();
@@ -48,7 +55,7 @@ final class Reports {
         for (int count = Math.min(ranked.size(), 10); ; count--) {
             String events = ranked.stream().limit(count).sorted(Comparator.comparing(waiting::indexOf))
                     .map(blocker -> event(blocker, now)).collect(Collectors.joining(","));
-            String report = "postrider waiting={\"at\":\"" + now.truncatedTo(SECONDS) + "\",\"dead_letter_topic\":\""
+            String report = PREFIX + fields + "\"at\":\"" + now.truncatedTo(SECONDS) + "\",\"dead_letter_topic\":\""
                     + deadTopic + "\",\"partitions\":[{\"partition\":" + snapshot.oldest().partition.partition()
                     + ",\"keys\":" + waiting.size() + ",\"events\":[" + events + "]}]}";
             if (report.length() <= METADATA_BYTES || count == 0) {

@@ -7,7 +7,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /** Runs the consumer's own statements on a transaction's connection, without the service's JdbcTemplate settings. */
-record Sql(Connection connection, Database database) {
+record Sql(Connection connection, Database database, int timeoutSeconds) {
     interface Work<T> {
         T run(Sql sql) throws SQLException;
     }
@@ -15,6 +15,16 @@ record Sql(Connection connection, Database database) {
     /** Runs work in a transaction of its own, and throws a Failure for which no event is at fault. */
     interface Apart {
         <T> T run(Work<T> work);
+    }
+
+    /** Restores a setting. Its own failure does not hide that of the work. */
+    interface Undo extends AutoCloseable {
+        @Override
+        void close() throws SQLException;
+    }
+
+    Sql(Connection connection, Database database) {
+        this(connection, database, 0);
     }
 
     int update(String statement, Object... parameters) throws SQLException {
@@ -36,6 +46,9 @@ record Sql(Connection connection, Database database) {
 
     PreparedStatement prepare(String statement, Object... parameters) throws SQLException {
         var prepared = connection.prepareStatement(statement);
+        if (timeoutSeconds > 0) {
+            prepared.setQueryTimeout(timeoutSeconds);
+        }
         for (int i = 0; i < parameters.length; i++) {
             prepared.setObject(i + 1, parameters[i]);
         }

@@ -145,7 +145,8 @@ class BacklogTest {
         }
         assertThat(backlog.snapshots().values()).allMatch(snapshot -> snapshot.oldest().record.offset() == 0);
         pass(Duration.ofMinutes(1));
-        assertThat(Reports.metadata("group.dead", backlog.snapshots().get(new TopicPartition("events", 0))))
+        assertThat(Reports.metadata("group.dead", Position.mark(0, "f".repeat(32)),
+                backlog.snapshots().get(new TopicPartition("events", 0))))
                 .contains("\"keys\":100", "retry-after").hasSizeLessThanOrEqualTo(Reports.METADATA_BYTES);
     }
 

@@ -1,48 +1,29 @@
 package io.github.postrider.spring;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.postrider.spring.PostriderConsumer.Deleted;
 import io.github.postrider.spring.PostriderProperties.OnFailure;
-import io.github.postrider.spring.Service.Script;
-import io.github.postrider.spring.Service.Stack;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
-import java.io.IOException;
-import java.net.ServerSocket;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.Callable;
 import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.concurrent.CountDownLatch;
-import org.apache.kafka.clients.admin.Admin;
-import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.RecordsToDelete;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
-import org.apache.kafka.clients.producer.KafkaProducer;
-import org.apache.kafka.clients.producer.ProducerRecord;
-import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
-import org.apache.kafka.common.serialization.StringSerializer;
-import org.awaitility.Awaitility;
-import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.test.system.CapturedOutput;
-import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.event.EventListener;
 import org.springframework.kafka.annotation.KafkaListener;
 
 /** The consumer on a real broker. The contract suite in relay/internal/tests/services has the cases with replicas. */
-@ExtendWith(OutputCaptureExtension.class)
-class ConsumerTest {
+class ConsumerTest extends OnKafka {
     static class OwnListener {
         final List<String> received = new CopyOnWriteArrayList<>();
 
@@ -59,34 +40,6 @@ class ConsumerTest {
         void on(DeadLetterEvent event) {
             received.add(event);
             throw new IllegalStateException("hush");
-        }
-    }
-
-    private final String topic = Servers.uniqueName();
-    private final List<String> applied = new CopyOnWriteArrayList<>();
-    private final CountDownLatch released = new CountDownLatch(1);
-    private String brokers;
-    private Admin admin;
-    private Service service;
-    private PostriderConsumer consumer;
-
-    @BeforeEach
-    void createTopic() throws Exception {
-        brokers = Servers.variable("POSTRIDER_TEST_KAFKA");
-        admin = Admin.create(Map.of("bootstrap.servers", brokers));
-        admin.createTopics(List.of(new NewTopic(topic, 2, (short) 1))).all().get();
-    }
-
-    @AfterEach
-    void cleanUp() {
-        released.countDown();
-        if (service != null) {
-            service.close();
-        }
-        if (admin != null) {
-            admin.deleteTopics(List.of(topic, topic + ".dead", topic + ".replay"));
-            admin.deleteConsumerGroups(List.of(topic, topic + "-own"));
-            admin.close();
         }
     }
 
@@ -138,10 +91,13 @@ class ConsumerTest {
 
     @ParameterizedTest
     @ValueSource(strings = {"classic", "consumer"})
-    void deletedRecordsAreReportedButNotADeletedMarker(String protocol, CapturedOutput log) throws Exception {
+    @Tag("wide")
+    void continueOnLossReportsDeletedRecordsButNotADeletedMarker(String protocol, CapturedOutput log)
+            throws Exception {
         send(0, "first");
         send(1, "other");
-        start(List.of(), "spring.kafka.consumer.properties.group.protocol=" + protocol);
+        start(List.of(), "spring.kafka.consumer.properties.group.protocol=" + protocol,
+                "postrider.continue-on-loss=true");
         // Each transaction ends with a marker.
         await(() -> applied.size() == 2 && committed(0) == 2 && committed(1) == 2);
         consumer.stop();
@@ -154,6 +110,8 @@ class ConsumerTest {
         assertThat(applied).containsExactlyInAnyOrder("first", "other", "c");
         assertThat(consumer.status().deleted()).containsExactly(new Deleted(topic, 0, 2, 3));
         assertThat(log).containsOnlyOnce("Kafka deleted the offsets");
+        assertThat(service.committed("SELECT stream FROM inbox_watermarks")).isEmpty();
+        assertThat(offset(0).metadata()).doesNotContain("position");
     }
 
     @Test
@@ -215,69 +173,13 @@ class ConsumerTest {
                 new ByteArrayDeserializer(), new ByteArrayDeserializer());
         var properties = Service.properties(OnFailure.DEAD_LETTER);
         var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
-        try (var member = new Member(client, properties, backlog, null, Duration.ZERO, gap -> {})) {
+        var intake = new Intake(client, properties.replayTopic(), backlog, false);
+        var positions = new Positions(properties, intake, backlog, null, null, null, null);
+        try (var member = new Member(client, properties, backlog, null, intake, positions, Duration.ZERO)) {
             await(() -> {
                 member.step();
                 return "it cannot reach Kafka".equals(member.error());
             });
         }
-    }
-
-    private void start(List<Class<?>> beans, String... properties) {
-        var all = new ArrayList<>(List.of("spring.kafka.bootstrap-servers=" + brokers, "postrider.group=" + topic,
-                "postrider.topics=" + topic, "spring.kafka.listener.auto-startup=false"));
-        all.addAll(List.of(properties));
-        var sources = new ArrayList<>(beans);
-        sources.add(Script.class);
-        service = Service.start(new Stack(Database.POSTGRES, false, true), sources, all.toArray(String[]::new));
-        service.bean(Script.class).action = event -> {
-            String text = (String) event.payload();
-            if (text.equals("hush")) {
-                throw new PermanentException(text);
-            } else if (text.startsWith("stuck")) {
-                released.await();
-            }
-            applied.add(text);
-        };
-        consumer = service.bean(PostriderConsumer.class);
-        assertThat(consumer.isRunning()).isFalse();
-        consumer.start();
-    }
-
-    /** Publishes in a transaction, as the relay does. */
-    private void send(int partition, String... texts) {
-        var settings = Map.<String, Object>of("bootstrap.servers", brokers, "transactional.id", Servers.uniqueName());
-        try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
-            producer.initTransactions();
-            producer.beginTransaction();
-            for (String text : texts) {
-                var record = new ProducerRecord<>(topic, partition, "key", '"' + text + '"');
-                record.headers().add("event_id", ("id" + text.hashCode()).getBytes(UTF_8))
-                        .add("event_type", "Scripted".getBytes(UTF_8));
-                // With several batches in flight to a new topic, one can expire unnoticed after two minutes.
-                assertThat(producer.send(record)).succeedsWithin(Duration.ofSeconds(60));
-            }
-            producer.commitTransaction();
-        }
-    }
-
-    private long committed(int partition) throws Exception {
-        var offset = admin.listConsumerGroupOffsets(topic).partitionsToOffsetAndMetadata().get()
-                .get(partition(partition));
-        return offset == null ? -1 : offset.offset();
-    }
-
-    private TopicPartition partition(int number) {
-        return new TopicPartition(topic, number);
-    }
-
-    private static String closedPort() throws IOException {
-        try (var socket = new ServerSocket(0)) {
-            return "127.0.0.1:" + socket.getLocalPort();
-        }
-    }
-
-    private static void await(Callable<Boolean> condition) {
-        Awaitility.await().atMost(Duration.ofSeconds(60)).until(condition);
     }
 }

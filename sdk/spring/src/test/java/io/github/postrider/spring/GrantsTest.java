@@ -20,12 +20,15 @@ class GrantsTest {
         String url = database.jdbcUrl().replaceFirst("user=[^&]*&password=[^&]*", "user=" + user + "&password=" + user);
         try (var connection = DriverManager.getConnection(url)) {
             var sql = new Sql(connection, kind);
-            for (String table : new String[] {"inbox_events", "inbox_horizon", "inbox_parked"}) {
-                String message = catchThrowableOfType(Failure.class, () -> Grants.check(sql)).getMessage();
+            for (String table : new String[] {"inbox_events", "inbox_horizon", "inbox_parked", "inbox_watermarks"}) {
+                if (table.equals("inbox_watermarks")) {
+                    Grants.check(sql, false);
+                }
+                String message = catchThrowableOfType(Failure.class, () -> Grants.check(sql, true)).getMessage();
                 assertThat(message).contains(" ON " + table + " TO ");
                 database.jdbc().execute(message.substring(message.indexOf("GRANT")));
             }
-            Grants.check(sql);
+            Grants.check(sql, true);
         } finally {
             database.jdbc().execute((postgres ? "DROP OWNED BY " + user + "; " : "") + "DROP USER " + user);
         }

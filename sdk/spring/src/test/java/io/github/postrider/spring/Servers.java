@@ -31,6 +31,13 @@ final class Servers {
 
     private Servers() {}
 
+    /** Returns the URL of a test's database behind a proxy, as a property for {@link Service#start}. */
+    static String urlThrough(DatabaseProxy proxy, Database kind) {
+        URI server = URI.create(variable("POSTRIDER_TEST_" + kind));
+        URI proxied = URI.create("db://" + server.getRawUserInfo() + "@" + proxy.address());
+        return "spring.datasource.url=" + jdbcUrl(kind, proxied, "/{database}");
+    }
+
     /** MariaDB takes part if its variable is set, which it is not in the default tier. */
     static Stream<Database> databases() {
         return Stream.of(Database.POSTGRES, Database.MYSQL, Database.MARIADB)

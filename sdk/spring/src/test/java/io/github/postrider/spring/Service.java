@@ -82,7 +82,8 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
         var all = new ArrayList<>(List.of("spring.datasource.url=" + database.jdbcUrl(),
                 "spring.datasource.hikari.auto-commit=" + stack.autoCommit(), "spring.datasource.hikari.minimum-idle=0",
                 "postrider.initialize-schema=always"));
-        all.addAll(List.of(properties));
+        // A test can put a proxy before the database.
+        Stream.of(properties).map(it -> it.replace("{database}", database.name())).forEach(all::add);
         try {
             return new Service(run(stack.jpa(), beans, all), database);
         } catch (RuntimeException e) {
@@ -102,7 +103,7 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
 
     static PostriderProperties properties(OnFailure onFailure) {
         return new PostriderProperties("group", Set.of("events"), false, Set.of(), onFailure,
-                Duration.ofMinutes(15), Duration.ofMinutes(15), null);
+                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null);
     }
 
     static Delivery delivery(String id, String type, String payload) {

@@ -1,0 +1,84 @@
+package io.github.postrider.spring;
+
+import java.util.regex.Pattern;
+
+/** The rules for a partition's position: the offset before which this database has finished everything. */
+final class Position {
+    /** Stands for an offset or a row that does not exist. */
+    static final long NONE = -1;
+    static final String STREAM_PREFIX = "position ";
+
+    private static final int MAX_STREAM = 255;
+    // The service may have no JSON library. Quotes are escaped within strings, so only fields match.
+    private static final Pattern REPORT = Pattern.compile("postrider waiting=\\{.*}\\x00?");
+    private static final Pattern POSITION = field("position", "(\\d{1,18})");
+    private static final Pattern TOPIC_ID = field("topic_id", "\"(\\w+)\"");
+    private static final Pattern OWNED = field("owned", "true");
+
+    /** Names a partition's row in inbox_watermarks. A recreated topic has another id, and so starts afresh. */
+    record Row(String stream, String key) {
+        /** The id is in hex, or empty if Kafka has no topic ids. */
+        static Row of(String topic, String topicId, int partition) {
+            String stream = STREAM_PREFIX + topic;
+            return new Row(stream.substring(0, Math.min(stream.length(), MAX_STREAM)),
+                    (topicId.isEmpty() ? "" : topicId + ":") + partition);
+        }
+    }
+
+    /** Says who has committed an offset. */
+    enum Mark {
+        /** An operator, another client, or a member that keeps no position. */
+        UNMARKED,
+        /** A member that had saved it in its database, which need not be this one. */
+        SAVED,
+        /** A member that read an earlier topic with the same name. */
+        STALE;
+
+        static Mark of(String metadata, long offset, String topicId) {
+            var position = POSITION.matcher(metadata);
+            boolean marked = position.find();
+            if (!REPORT.matcher(metadata).matches() || (marked && Long.parseLong(position.group(1)) != offset)) {
+                return UNMARKED;
+            }
+            var id = TOPIC_ID.matcher(metadata);
+            if (id.find() && !topicId.isEmpty() && !id.group(1).equals(topicId)) {
+                return STALE;
+            }
+            return marked ? SAVED : UNMARKED;
+        }
+    }
+
+    /** Where to read from, and what the row must first be. If the log starts after that, records are lost. */
+    record Start(long offset, long row) {
+        static Start of(long committed, Mark mark, long row, long logStart, long logEnd) {
+            long offset = mark == Mark.STALE ? NONE : committed;
+            long raised = offset <= logEnd && (mark == Mark.UNMARKED || row == NONE) ? Math.max(row, offset) : row;
+            return raised == NONE ? new Start(Math.max(logStart, offset), logStart)
+                    : new Start(Math.max(logStart, Math.min(offset, raised)), raised);
+        }
+    }
+
+    private Position() {}
+
+    /**
+     * Returns the JSON fields that mark a saved offset, each followed by a comma. Without one, the id still helps,
+     * because a commit can reach a topic that has just been recreated.
+     */
+    static String mark(long saved, String topicId) {
+        return (saved == NONE ? "" : "\"position\":" + saved + ",")
+                + (topicId.isEmpty() ? "" : "\"topic_id\":\"" + topicId + "\",");
+    }
+
+    /** Every commit but an owner's last has this field, so the next owner can tell whether it died. */
+    static String owned() {
+        return "\"owned\":true,";
+    }
+
+    static boolean isOwned(String metadata) {
+        return OWNED.matcher(metadata).find();
+    }
+
+    private static Pattern field(String name, String value) {
+        return Pattern.compile("[{,] *\"" + name + "\": *" + value + " *[,}]");
+    }
+}

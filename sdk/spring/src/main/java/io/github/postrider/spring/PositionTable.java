@@ -1,0 +1,72 @@
+package io.github.postrider.spring;
+
+import io.github.postrider.spring.Position.Row;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+
+/** The statements on one group's positions in inbox_watermarks. */
+record PositionTable(Sql sql, String group) {
+    /** Raises a row that has reached the first value. One that is below it has been restored from a backup. */
+    record Rise(long from, long to) {}
+
+    private static final String ROW = "stream = ? AND record_key = ?";
+    // Members that lock rows in the same order cannot deadlock.
+    private static final Comparator<Row> ORDER = Comparator.comparing(Row::stream).thenComparing(Row::key);
+
+    Map<Row, Long> read() throws SQLException {
+        String query = "SELECT stream, record_key, version FROM inbox_watermarks "
+                + "WHERE consumer_group = ? AND stream > '" + Position.STREAM_PREFIX + "' AND stream < 'position!'";
+        try (var select = sql.prepare(query, group); var rows = select.executeQuery()) {
+            var found = new HashMap<Row, Long>();
+            while (rows.next()) {
+                found.put(new Row(rows.getString(1), rows.getString(2)), rows.getLong(3));
+            }
+            return found;
+        }
+    }
+
+    /** Adds the rows that are missing, and leaves the others alone. */
+    void insert(Map<Row, Long> offsets) throws SQLException {
+        if (offsets.isEmpty()) {
+            return;
+        }
+        var parameters = new ArrayList<Object>();
+        offsets.keySet().stream().sorted(ORDER)
+                .forEach(row -> Collections.addAll(parameters, group, row.stream(), row.key(), offsets.get(row)));
+        sql.update("INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES "
+                + repeat("(?, ?, ?, ?)", ", ", offsets.size()) + (sql.database().isMySqlOrMariaDb()
+                        ? " ON DUPLICATE KEY UPDATE version = version" : " ON CONFLICT DO NOTHING"),
+                parameters.toArray());
+    }
+
+    /** Never lowers a row, and inserts none. Only a read tells what it has done. */
+    void raise(Map<Row, Rise> rises) throws SQLException {
+        List<Row> rows = rises.keySet().stream().filter(row -> rises.get(row).to() > rises.get(row).from())
+                .sorted(ORDER).toList();
+        if (rows.isEmpty()) {
+            return;
+        }
+        var parameters = new ArrayList<Object>();
+        rows.forEach(row -> Collections.addAll(parameters, row.stream(), row.key(), rises.get(row).to()));
+        parameters.add(group);
+        rows.forEach(row ->
+                Collections.addAll(parameters, row.stream(), row.key(), rises.get(row).from(), rises.get(row).to()));
+        // On MySQL, a scan would wait for the rows that other consumers' handlers hold as watermarks.
+        sql.update("UPDATE inbox_watermarks " + (sql.database().isMySqlOrMariaDb()
+                        ? "FORCE INDEX (PRIMARY) SET updated_at = UTC_TIMESTAMP(6)"
+                        : "SET updated_at = clock_timestamp()")
+                + ", version = CASE " + repeat("WHEN " + ROW + " THEN ?", " ", rows.size())
+                + " ELSE version END WHERE consumer_group = ? AND ("
+                + repeat("(" + ROW + " AND version >= ? AND version < ?)", " OR ", rows.size()) + ")",
+                parameters.toArray());
+    }
+
+    private static String repeat(String part, String separator, int times) {
+        return String.join(separator, Collections.nCopies(times, part));
+    }
+}

@@ -1,0 +1,121 @@
+package io.github.postrider.spring;
+
+import static io.github.postrider.spring.Position.NONE;
+
+import io.github.postrider.spring.Failure.Kind;
+import io.github.postrider.spring.Logs.Log;
+import io.github.postrider.spring.Position.Mark;
+import io.github.postrider.spring.Position.Row;
+import io.github.postrider.spring.Position.Start;
+import io.github.postrider.spring.PostriderConsumer.Deleted;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import org.apache.kafka.common.TopicPartition;
+
+/**
+ * One start of an event topic's partition, and what has been saved since. The polling thread moves it on. Any thread
+ * may hold it, after which its records reach no handler, and another start takes its place.
+ */
+final class Track {
+    enum Stage {
+        /** It waits for Kafka's answers, and then for its row. */
+        STARTING,
+        /** It has its row, and waits for the dead letters of the start before it. */
+        DECIDED,
+        RUNNING
+    }
+
+    static final String RESTORED = "the database has lost the partition's saved position, as after a restore";
+    private static final Duration CONFIRMED_FOR = Duration.ofSeconds(2);
+
+    final TopicPartition partition;
+    Stage stage = Stage.STARTING;
+    /** When it reached its stage. */
+    long since = System.nanoTime();
+    CompletableFuture<Log> asked;
+    /** The offset that may be committed, and the id of the topic that it belongs to, or null before the first start. */
+    long saved = NONE;
+    String topicId;
+    /** The unread records that Kafka has deleted, while the partition waits for an operator. */
+    Deleted gap;
+    /** The row's value when it was last read. It stays NONE if no positions are kept. */
+    volatile long row = NONE;
+    /** Whether the previous owner may have died in a handler, and none has returned here since. */
+    volatile boolean suspect;
+    final boolean isFirst;
+    private volatile long confirmed;
+    private volatile String hold;
+
+    Track(TopicPartition partition) {
+        this.partition = partition;
+        isFirst = true;
+    }
+
+    /** Reports of waits go on with the last saved offset until the new start has succeeded. */
+    Track(Track held) {
+        partition = held.partition;
+        saved = held.saved;
+        topicId = held.topicId;
+        gap = held.gap;
+        isFirst = false;
+    }
+
+    Log log() {
+        return asked.join();
+    }
+
+    Row name() {
+        return Row.of(partition.topic(), log().topicId(), partition.partition());
+    }
+
+    long committed() {
+        return log().committed() == null ? NONE : log().committed().offset();
+    }
+
+    Mark mark() {
+        if (topicId != null && !topicId.equals(log().topicId())) {
+            return Mark.STALE; // This member has committed it, perhaps without room for a mark.
+        }
+        return committed() == NONE ? Mark.UNMARKED
+                : Mark.of(log().committed().metadata(), committed(), log().topicId());
+    }
+
+    Start start(long value) {
+        return Start.of(committed(), mark(), value, log().start(), log().end());
+    }
+
+    void confirm(long value) {
+        row = value;
+        confirmed = System.nanoTime();
+    }
+
+    /** Whether the rounds are late. A pool can hide an outage, by keeping both them and a handler waiting. */
+    boolean isInDoubt() {
+        return row != NONE && System.nanoTime() - confirmed > CONFIRMED_FOR.toNanos();
+    }
+
+    /** Does for a worker what the next round would do. */
+    Void verify(PositionTable table) throws SQLException {
+        long known = row;
+        if (table.read().getOrDefault(name(), known) < known) {
+            hold(RESTORED);
+        }
+        confirmed = System.nanoTime();
+        return null;
+    }
+
+    void hold(String reason) {
+        hold = reason;
+    }
+
+    boolean isHeld() {
+        return hold != null;
+    }
+
+    void requireUnheld() {
+        if (isHeld()) {
+            throw new Failure(Kind.UNREACHABLE, "its partition waits to start again: " + hold);
+        }
+    }
+}

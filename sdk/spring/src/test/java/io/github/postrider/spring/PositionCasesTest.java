@@ -1,0 +1,62 @@
+package io.github.postrider.spring;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.jayway.jsonpath.JsonPath;
+import io.github.postrider.spring.Position.Mark;
+import io.github.postrider.spring.Position.Row;
+import io.github.postrider.spring.Position.Start;
+import java.io.File;
+import java.io.IOException;
+import java.util.List;
+import java.util.Map;
+import org.apache.kafka.common.Uuid;
+import org.junit.jupiter.api.Test;
+
+/** Compares the positions with the cases that the three languages share. */
+class PositionCasesTest {
+    private static final Map<String, Mark> MARKS = Map.of("matching", Mark.SAVED, "other-topic", Mark.STALE,
+            "other-offset", Mark.UNMARKED, "none", Mark.UNMARKED);
+
+    @Test
+    void rowsHaveTheSharedNames() throws IOException {
+        assertThat(cases("rows")).isNotEmpty().allSatisfy(it ->
+                assertThat(Row.of((String) it.get("topic"), topicId(it), (int) it.get("partition")))
+                        .isEqualTo(new Row((String) it.get("stream"), (String) it.get("key"))));
+    }
+
+    @Test
+    void marksAreReadAndWritten() throws IOException {
+        List<Map<String, Object>> marks = cases("marks");
+        assertThat(marks).allSatisfy(it ->
+                assertThat(Mark.of((String) it.get("metadata"), number(it, "offset"), topicId(it)))
+                        .isEqualTo(MARKS.get(it.get("mark"))));
+        assertThat(Reports.plain("g.dead", Position.mark(7, topicId(marks.get(0)))))
+                .isEqualTo(marks.get(0).get("metadata"));
+    }
+
+    @Test
+    void partitionsStartAsTheCasesSay() throws IOException {
+        assertThat(cases("starts")).isNotEmpty().allSatisfy(it -> {
+            long logStart = number(it, "log_start");
+            Start start = Start.of(number(it, "offset"), MARKS.get(it.get("mark")), number(it, "row"), logStart,
+                    number(it, "log_end"));
+            assertThat(start.row()).isEqualTo(number(it, "row_after"));
+            assertThat(start.row() < logStart).isEqualTo(it.get("gap"));
+            assertThat(start.row() < logStart ? Position.NONE : start.offset()).isEqualTo(number(it, "start"));
+        });
+    }
+
+    private static List<Map<String, Object>> cases(String name) throws IOException {
+        return JsonPath.parse(new File("../position-cases.json")).read("$." + name);
+    }
+
+    private static long number(Map<String, Object> row, String name) {
+        return row.get(name) == null ? Position.NONE : ((Number) row.get(name)).longValue();
+    }
+
+    private static String topicId(Map<String, Object> row) {
+        String hex = (String) row.get("topic_id");
+        return Logs.hex(new Uuid(Long.parseUnsignedLong(hex, 0, 16, 16), Long.parseUnsignedLong(hex, 16, 32, 16)));
+    }
+}

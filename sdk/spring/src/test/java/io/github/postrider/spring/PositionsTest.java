@@ -1,0 +1,225 @@
+package io.github.postrider.spring;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.github.postrider.spring.PostriderConsumer.Deleted;
+import io.github.postrider.spring.Service.Script;
+import io.github.postrider.spring.Service.Stack;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Stream;
+import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.RecordsToDelete;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.boot.test.system.CapturedOutput;
+
+/** The positions on real servers. Each call of send ends with a marker, which takes an offset. */
+class PositionsTest extends OnKafka {
+    private static final String FIRST = " WHERE record_key LIKE '%:0'";
+    // The pool hands out a connection without a check if it was used this recently.
+    private static final String UNCHECKED_FOR = "com.zaxxer.hikari.aliveBypassWindowMs";
+
+    static Stream<Stack> unusualPools() {
+        return Servers.databases().map(database -> new Stack(database, false, false));
+    }
+
+    @Test
+    void restoredDatabaseCatchesUpAtItsNextStart(CapturedOutput log) throws Exception {
+        send(0, "a", "b");
+        start(List.of());
+        await(() -> applied.size() == 2);
+        consumer.stop();
+        assertThat(row()).isGreaterThanOrEqualTo(2).isEqualTo(committed(0));
+
+        restoreTo(1, "b");
+        consumer.start();
+        await(() -> applied.size() == 3);
+        assertThat(applied).containsExactly("a", "b", "b");
+        assertThat(log).containsOnlyOnce(topic + "-0 goes back from offset").doesNotContain("did not hand");
+    }
+
+    @ParameterizedTest
+    @MethodSource("unusualPools")
+    @Tag("wide")
+    void runningConsumerNoticesARestoreButNotEmptiedTables(Stack stack) {
+        send(0, "a", "b");
+        start(stack, List.of(), "spring.datasource.hikari.maximum-pool-size=1",
+                "spring.datasource.hikari.transaction-isolation=TRANSACTION_SERIALIZABLE");
+        await(() -> committed(0) == 3);
+        restoreTo(1, "b");
+        await(() -> applied.size() == 3 && row() == 3);
+
+        Stream.of("inbox_events", "inbox_watermarks").forEach(table -> execute("DELETE FROM " + table));
+        send(0, "c");
+        await(() -> committed(0) == 5 && row() == 5);
+        consumer.stop();
+        execute("DELETE FROM inbox_watermarks");
+        send(0, "d");
+        consumer.start();
+        await(() -> committed(0) == 7);
+        assertThat(applied).containsExactly("a", "b", "b", "c", "d");
+    }
+
+    /** With the longer timeout, the pool hides the outage. */
+    @ParameterizedTest
+    @ValueSource(ints = {250, 30_000})
+    @Tag("wide")
+    void restoreDuringAnOutageKeepsTheOrder(int poolTimeout) throws Exception {
+        System.setProperty(UNCHECKED_FOR, "0");
+        try (var proxy = new DatabaseProxy(Database.POSTGRES)) {
+            send(0, "a", "b");
+            start(List.of(), Servers.urlThrough(proxy, Database.POSTGRES),
+                    "spring.datasource.hikari.connection-timeout=" + poolTimeout);
+            await(() -> committed(0) == 3);
+            proxy.cut();
+            restoreTo(1, "b");
+            send(0, "c");
+            await(() -> offset(0).metadata().contains("\"kind\":"));
+            assertThat(Position.Mark.of(offset(0).metadata(), 3, "")).isEqualTo(Position.Mark.SAVED);
+            assertThat(consumer.status().waiting()).hasSize(1);
+
+            proxy.restore();
+            await(() -> committed(0) == 5 && consumer.status().error() == null);
+            assertThat(applied).containsExactly("a", "b", "b", "c");
+        } finally {
+            System.clearProperty(UNCHECKED_FOR);
+        }
+    }
+
+    /** The lost event has stepped around a waiting one, so no row shows its loss. */
+    @Test
+    @Tag("wide")
+    void effectThatAFailoverHasLostIsAppliedAgain() throws Exception {
+        try (var proxy = new DatabaseProxy(Database.POSTGRES)) {
+            start(List.of(), Servers.urlThrough(proxy, Database.POSTGRES),
+                    "spring.datasource.hikari.connection-timeout=250");
+            send(0, "postponed");
+            sendWithKey(0, "other", "b");
+            await(() -> applied.contains("b"));
+            proxy.cut();
+            await(() -> error().contains("database") || error().contains("inbox"));
+            restoreTo(0, "b");
+            proxy.restore();
+            await(() -> applied.equals(List.of("b", "b")));
+        }
+    }
+
+    @Test
+    @Tag("wide")
+    void handlerThatKeepsLosingItsConnectionStillBecomesADeadLetter(CapturedOutput log) {
+        start(List.of(), "postrider.retry-for=3s");
+        service.bean(Script.class).action =
+                event -> service.jdbc().execute("SELECT pg_terminate_backend(pg_backend_pid())");
+        send(0, "a");
+        await(() -> committed(0) == 2);
+        assertThat(log).contains("is a dead letter").doesNotContain("start again");
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"classic", "consumer"})
+    @Tag("wide")
+    void gapStopsOnlyItsPartitionUntilItIsAccepted(String protocol, CapturedOutput log) throws Exception {
+        send(0, "first");
+        send(1, "other");
+        start(List.of(), "spring.kafka.consumer.properties.group.protocol=" + protocol);
+        await(() -> committed(0) == 2 && committed(1) == 2);
+        consumer.stop();
+        send(0, "a", "b", "c");
+        deleteBefore(0, 4);
+        deleteBefore(1, 2);
+        admin.deleteConsumerGroups(List.of(topic)).all().get(); // The offsets have expired too.
+
+        consumer.start();
+        send(1, "goes on");
+        await(() -> committed(1) == 4);
+        assertThat(error()).contains("2 to 3 of " + topic + "-0", "postrider inbox resume --group " + topic);
+        assertThat(consumer.status().deleted()).containsExactly(new Deleted(topic, 0, 2, 3));
+        assertThat(committed(0)).isEqualTo(-1);
+        assertThat(log).containsOnlyOnce("Kafka deleted the offsets");
+
+        execute("UPDATE inbox_watermarks SET version = 4" + FIRST);
+        await(() -> committed(0) == 6);
+        assertThat(applied).containsExactlyInAnyOrder("first", "other", "goes on", "c");
+        assertThat(consumer.status().error()).isNull();
+    }
+
+    @Test
+    @Tag("wide")
+    void runningMemberStopsOnlyForRecordsThatItHasNotRead() throws Exception {
+        start(List.of());
+        send(0, "stuck", "read");
+        await(() -> offset(0) != null && offset(0).metadata().contains("\"at\":"));
+        deleteBefore(0, 3);
+        // These exceed what the consumer fetches ahead.
+        send(0, Stream.iterate(0, i -> i + 1).limit(40).map(i -> i + " ".repeat(500_000)).toArray(String[]::new));
+        assertThat(consumer.status().deleted()).isEmpty();
+        deleteBefore(0, 42);
+
+        released.countDown();
+        await(() -> error().contains(" to 41 of " + topic + "-0"));
+        long first = consumer.status().deleted().get(0).firstOffset();
+        await(() -> row() == first);
+        assertThat(applied).hasSize((int) first - 1);
+        execute("UPDATE inbox_watermarks SET version = 42" + FIRST);
+        await(() -> committed(0) == 44);
+        assertThat(applied).hasSize((int) first);
+    }
+
+    @Test
+    @Tag("wide")
+    void operatorCanSkipAndRewind(CapturedOutput log) throws Exception {
+        send(0, "a");
+        start(List.of());
+        await(() -> committed(0) == 2);
+        consumer.stop();
+        send(0, "skipped", "b");
+        resetOffset(0, 3);
+        consumer.start();
+        await(() -> committed(0) == 5);
+        assertThat(applied).containsExactly("a", "b");
+
+        consumer.stop();
+        resetOffset(0, 0);
+        consumer.start();
+        await(() -> committed(0) == 5);
+        assertThat(applied).containsExactly("a", "b", "skipped");
+        assertThat(log).doesNotContain("goes back");
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    @Tag("wide")
+    void recreatedTopicIsReadFromItsStart(boolean continueOnLoss) throws Exception {
+        send(0, "a", "b");
+        start(List.of(), "postrider.continue-on-loss=" + continueOnLoss);
+        await(() -> committed(0) == 3);
+        admin.deleteTopics(List.of(topic)).all().get();
+        admin.createTopics(List.of(new NewTopic(topic, 2, (short) 1))).all().get();
+        send(0, "1", "2", "3", "4", "5", "6");
+        await(() -> applied.size() == 8 && committed(0) == 7);
+        assertThat(applied).doesNotHaveDuplicates();
+        assertThat(consumer.status().deleted()).isEmpty();
+    }
+
+    private void restoreTo(long row, String lost) {
+        execute("DELETE FROM inbox_events WHERE event_id = 'id" + lost.hashCode() + "'");
+        execute("UPDATE inbox_watermarks SET version = " + row + FIRST);
+    }
+
+    private long row() {
+        return service.committed("SELECT version FROM inbox_watermarks" + FIRST).stream()
+                .mapToLong(Long::parseLong).findFirst().orElse(Position.NONE);
+    }
+
+    private void execute(String statement) {
+        service.database().jdbc().execute(statement);
+    }
+
+    private void deleteBefore(int partition, long offset) throws Exception {
+        admin.deleteRecords(Map.of(partition(partition), RecordsToDelete.beforeOffset(offset))).all().get();
+    }
+}
