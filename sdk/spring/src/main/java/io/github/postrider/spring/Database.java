@@ -1,11 +1,9 @@
 package io.github.postrider.spring;
 
 import java.sql.Connection;
-import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.time.Instant;
 import java.time.LocalDateTime;
-import java.time.OffsetDateTime;
 import java.time.ZoneOffset;
 
 /** The kinds of database, and how Postrider's tables hold a time in each. H2 is only for a service's tests. */
@@ -36,15 +34,5 @@ enum Database {
             case H2 -> time.atOffset(ZoneOffset.UTC);
             case MYSQL, MARIADB -> LocalDateTime.ofInstant(time, ZoneOffset.UTC);
         };
-    }
-
-    /** Returns the time in the first column of the next row, or null if there is no row. */
-    Instant nextTime(ResultSet rows) throws SQLException {
-        if (!rows.next()) {
-            return null;
-        }
-        return isMySqlOrMariaDb()
-                ? rows.getObject(1, LocalDateTime.class).toInstant(ZoneOffset.UTC)
-                : rows.getObject(1, OffsetDateTime.class).toInstant();
     }
 }

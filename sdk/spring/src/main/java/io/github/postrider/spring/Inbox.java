@@ -196,7 +196,7 @@ final class Inbox {
         Sql sql = sql(transaction);
         try {
             if (delivery.replayed) {
-                parked.unpark(sql, delivery);
+                sql.briefly(it -> parked.unpark(it, delivery));
             }
             if (isIgnored(delivery)) {
                 return Outcome.IGNORED;
@@ -207,7 +207,7 @@ final class Inbox {
             if (delivery.id == null) {
                 throw new Failure(Kind.NO_ID, "the record has no usable id; set event_id to at most 255 characters");
             }
-            Instant row = table(sql).insert(delivery.id);
+            Instant row = table(sql).insert(delivery.id, delivery.isInherited() || delivery.attempts > 1);
             if (row == null && isUnfinished(sql, delivery)) {
                 throw partlyApplied(null);
             }
@@ -221,14 +221,16 @@ final class Inbox {
             }
             return Outcome.APPLIED;
         } catch (SQLException e) {
-            throw Failure.unusable(e);
+            throw new DatabaseError(e).code().matches("SQLSTATE 55P03|MySQL 1205")
+                    ? new Failure(Kind.UNAVAILABLE, "another member's open transaction holds its inbox row", e)
+                    : Failure.unusable(e);
         }
     }
 
     /** A discard's row makes a redelivery of the original a duplicate. */
     private Outcome discard(Sql sql, Delivery delivery) throws SQLException {
         if (delivery.id != null && !delivery.isRelease()) {
-            table(sql).insert(delivery.id);
+            table(sql).insert(delivery.id, true);
             if (sql.database().isMySqlOrMariaDb()) {
                 parked.unmark(sql, delivery);
             }

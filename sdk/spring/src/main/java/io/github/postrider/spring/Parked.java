@@ -92,8 +92,8 @@ final class Parked {
     }
 
     void park(Delivery it) {
-        apart.run(sql -> insert(sql,
-                group, it.parkedId(), it.originTopic, it.keyText(), it.originPartition(), it.originOffset()));
+        apart.run(sql -> sql.briefly(brief -> insert(brief,
+                group, it.parkedId(), it.originTopic, it.keyText(), it.originPartition(), it.originOffset())));
         Keys keys = topics.get(it.originTopic);
         if (keys != null) {
             synchronized (keys) {
@@ -103,13 +103,13 @@ final class Parked {
     }
 
     /** Runs in the transaction that applies a replay. */
-    void unpark(Sql sql, Delivery it) throws SQLException {
+    int unpark(Sql sql, Delivery it) throws SQLException {
         if (it.isRelease()) {
-            sql.update("DELETE FROM inbox_parked WHERE consumer_group = ? AND topic = ? AND record_key = ?" + EARLIER,
+            return sql.update(
+                    "DELETE FROM inbox_parked WHERE consumer_group = ? AND topic = ? AND record_key = ?" + EARLIER,
                     group, it.originTopic, it.keyText(), it.originPartition(), it.originOffset());
-        } else {
-            sql.update("DELETE FROM " + OWN, group, it.parkedId());
         }
+        return sql.update("DELETE FROM " + OWN, group, it.parkedId());
     }
 
     /**

@@ -27,6 +27,28 @@ record Sql(Connection connection, Database database, int timeoutSeconds) {
         this(connection, database, 0);
     }
 
+    /**
+     * Lets the server end the work's waits for a row after about a second, so that a frozen member holds no worker and
+     * no session. The session has its own limit again afterwards.
+     */
+    @SuppressWarnings("try")
+    <T> T briefly(Work<T> work) throws SQLException {
+        if (database.isMySqlOrMariaDb()) {
+            update("SET @postrider_lock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1");
+            try (Undo undo = () -> update("SET innodb_lock_wait_timeout = @postrider_lock_wait")) {
+                return work.run(this);
+            }
+        }
+        if (database == Database.H2) {
+            return work.run(this);
+        }
+        String own = texts("SELECT current_setting('lock_timeout')").get(0);
+        texts("SELECT set_config('lock_timeout', '1s', true)");
+        T result = work.run(this); // After a failure, the rollback restores the setting.
+        texts("SELECT set_config('lock_timeout', ?, true)", own);
+        return result;
+    }
+
     int update(String statement, Object... parameters) throws SQLException {
         try (var prepared = prepare(statement, parameters)) {
             return prepared.executeUpdate();

@@ -48,6 +48,7 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
             Savepoint savepoint = transaction.connection().setSavepoint();
             try {
                 if (inbox.claim(transaction, delivery, Standing.FREE) != Outcome.APPLIED) {
+                    transaction.connection().rollback(savepoint); // A duplicate leaves its short lock timeout.
                     return false;
                 }
                 handlers.handle(delivery);

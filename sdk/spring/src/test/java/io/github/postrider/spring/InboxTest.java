@@ -10,16 +10,21 @@ import io.github.postrider.spring.Failure.Kind;
 import io.github.postrider.spring.Inbox.Outcome;
 import io.github.postrider.spring.PostriderProperties.OnFailure;
 import io.github.postrider.spring.Service.Stack;
+import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.TimeZone;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.Timeout.ThreadMode;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.springframework.dao.DataAccessException;
@@ -256,6 +261,57 @@ class InboxTest {
         old.record.headers().add("postrider_origin_time", Instant.now().minusSeconds(3600).toString().getBytes(UTF_8));
         List.of(event, old, Service.delivery("new", "Scripted", "{}")).forEach(inbox::apply);
         assertThat(seen).containsExactly(1, 2, 3);
+    }
+
+    @ParameterizedTest
+    @MethodSource("io.github.postrider.spring.Servers#databases")
+    @Tag("wide")
+    @Timeout(value = 40, threadMode = ThreadMode.SEPARATE_THREAD)
+    void waitForAnotherMembersRowEndsOnTheServer(Database database) throws SQLException {
+        use(new Stack(database, false, true));
+        boolean postgres = database == Database.POSTGRES;
+        String setting = postgres ? "SHOW lock_timeout" : "SELECT @@innodb_lock_wait_timeout";
+        var seen = new ArrayList<String>();
+        service.bean(Service.Script.class).action =
+                it -> seen.add(service.jdbc().queryForObject(setting, String.class));
+        inbox.parked.park(keyed("events", "e2", "b", 2));
+        List<Delivery> held = List.of(event, keyed("group.replay", "e2", "b", 2));
+        try (var frozen = service.database().jdbc().getDataSource().getConnection()) {
+            frozen.setAutoCommit(false);
+            var sql = new Sql(frozen, database);
+            sql.update("INSERT INTO inbox_events (consumer_group, event_id) VALUES ('group', 'e1')");
+            sql.update("DELETE FROM inbox_parked WHERE consumer_group = 'group' AND event_id = 'e2'");
+            for (Delivery delivery : held) {
+                Failure failure = catchThrowableOfType(Failure.class, () -> inbox.apply(delivery));
+                assertThat(failure).hasMessage("another member's open transaction holds its inbox row");
+                assertThat(failure.kind).isEqualTo(Kind.UNAVAILABLE);
+                assertThat(failure.isOutage()).isFalse();
+            }
+            if (postgres) {
+                assertThat(service.committed("SELECT pid FROM pg_stat_activity "
+                        + "WHERE datname = current_database() AND wait_event_type = 'Lock'")).isEmpty();
+            }
+            assertThat(applies(keyed("events", "e3", "c", 3))).isTrue();
+            frozen.rollback();
+        }
+        assertThat(held).allMatch(this::applies);
+        assertThat(seen).hasSize(3).containsOnly(service.committed(setting).get(0));
+    }
+
+    @ParameterizedTest
+    @MethodSource("io.github.postrider.spring.Servers#databases")
+    void horizonIsReadUnchangedInAnHourThatTheJvmsZoneLacks(Database database) throws SQLException {
+        use(new Stack(database, false, true));
+        TimeZone zone = TimeZone.getDefault();
+        TimeZone.setDefault(TimeZone.getTimeZone("Europe/Berlin"));
+        try (var connection = service.database().jdbc().getDataSource().getConnection()) {
+            var sql = new Sql(connection, database);
+            sql.update("INSERT INTO inbox_horizon (consumer_group, horizon) VALUES ('berlin', '2027-03-28 02:30:00.5"
+                    + (database == Database.POSTGRES ? "Z')" : "')"));
+            assertThat(new InboxTable(sql, "berlin").horizon()).isEqualTo("2027-03-28T02:30:00.5Z");
+        } finally {
+            TimeZone.setDefault(zone);
+        }
     }
 
     @Test

@@ -3,6 +3,7 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
+import java.sql.SQLException;
 import java.sql.Timestamp;
 import java.time.Instant;
 import java.time.LocalDateTime;
@@ -12,6 +13,8 @@ import java.util.Date;
 import java.util.GregorianCalendar;
 import java.util.List;
 import java.util.Map;
+import java.util.TimeZone;
+import javax.sql.DataSource;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
@@ -74,6 +77,23 @@ class ScheduleTest {
         assertThat(service.committed("SELECT CONCAT(next_retry_at, '') FROM local_times ORDER BY id")).containsExactly(
                 "2037-06-01 21:00:01", "2037-06-01 14:00:00", "2037-10-25 02:30:00", "2037-10-25 03:00:00",
                 "2037-01-01 08:00:00", "2037-06-01 12:00:00");
+    }
+
+    @ParameterizedTest
+    @MethodSource(DATABASES)
+    void hourThatTheJvmsZoneLacksIsStoredUnchanged(Database database) throws SQLException {
+        Instant time = Instant.parse("2037-03-29T02:30:00Z");
+        DataSource dataSource = Service.shared(database).database().jdbc().getDataSource();
+        TimeZone zone = TimeZone.getDefault();
+        TimeZone.setDefault(TimeZone.getTimeZone("Europe/Berlin"));
+        try (var connection = dataSource.getConnection()) {
+            String type = database == Database.POSTGRES ? "TIMESTAMP" : "DATETIME";
+            String cast = "SELECT CONCAT(CAST(? AS " + type + "), '')";
+            assertThat(new Sql(connection, database).texts(cast, database.inUtc(time)))
+                    .containsExactly("2037-03-29 02:30:00");
+        } finally {
+            TimeZone.setDefault(zone);
+        }
     }
 
     private static List<String> ownTimes(Service service) {
