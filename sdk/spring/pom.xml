@@ -13,7 +13,7 @@
     <spring-boot.version>3.5.16</spring-boot.version>
     <mybatis-starter.version>3.0.5</mybatis-starter.version>
     <generation>boot3</generation>
-    <test.timeout>600</test.timeout>
+    <test.timeout>1500</test.timeout>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <project.build.outputTimestamp>2027-01-01T00:00:00Z</project.build.outputTimestamp>
@@ -246,6 +246,11 @@
           <version>3.0.4</version>
           <optional>true</optional>
         </dependency>
+        <dependency>
+          <groupId>org.springframework.boot</groupId>
+          <artifactId>spring-boot-actuator</artifactId>
+          <scope>test</scope>
+        </dependency>
       </dependencies>
     </profile>
     <profile>
@@ -275,6 +280,11 @@
         <dependency>
           <groupId>org.springframework.boot</groupId>
           <artifactId>spring-boot-starter-data-jpa-test</artifactId>
+          <scope>test</scope>
+        </dependency>
+        <dependency>
+          <groupId>org.springframework.boot</groupId>
+          <artifactId>spring-boot-health</artifactId>
           <scope>test</scope>
         </dependency>
       </dependencies>

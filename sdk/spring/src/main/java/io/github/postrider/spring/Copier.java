@@ -8,6 +8,7 @@ import java.time.Duration;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.common.errors.RecordTooLargeException;
 import org.apache.kafka.common.errors.RetriableException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -86,12 +87,14 @@ final class Copier implements Runnable {
 
     /** Only the copy is repeated, unless the record merely followed its key, which may be free by then. */
     private void refused(Delivery delivery, Throwable error, boolean maybeWritten) {
-        String refusal = NestedExceptionUtils.getMostSpecificCause(error).toString();
+        Throwable cause = NestedExceptionUtils.getMostSpecificCause(error);
+        String refusal = cause + (cause instanceof RecordTooLargeException ? "; a dead letter may have "
+                + (DeadLetters.MAX_BYTES >> 20) + " MiB, and the topic's max.message.bytes when compressed" : "");
         delivery.lastFailure = properties.deadTopic() + " did not take it: " + refusal;
         delivery.waitsFor = "forward";
         delivery.withFields(log.atError(), properties.group(), delivery.lastFailure)
                 .log("cannot write {} to {}, so its key waits: {}; check the topic's ACLs and size limit",
-                        delivery, properties.deadTopic(), refusal);
+                        delivery + " at " + delivery.position(), properties.deadTopic(), refusal);
         recheckTopics.run();
         Step again = delivery.failure.kind == Kind.BEHIND && !maybeWritten ? Step.ATTEMPT : Step.COPY;
         backlog.resume(delivery, again, Policy.outagePause(delivery));

@@ -17,6 +17,8 @@ import org.springframework.kafka.core.KafkaTemplate;
 final class DeadLetters {
     /** How long a write may block the other dead letters. */
     static final int WAIT_MILLIS = 2000;
+    /** The producer applies this limit before it compresses. */
+    static final int MAX_BYTES = 32 << 20;
     static final int REASON_BYTES = 1024;
 
     private final PostriderProperties properties;
@@ -24,7 +26,10 @@ final class DeadLetters {
 
     DeadLetters(PostriderProperties properties, KafkaSettings kafka) {
         this.properties = properties;
-        template = new KafkaTemplate<>(new DefaultKafkaProducerFactory<>(kafka.producer()));
+        var producers = new DefaultKafkaProducerFactory<byte[], byte[]>(kafka.producer());
+        // The shutdown has already waited for the dead letters that Kafka takes.
+        producers.setPhysicalCloseTimeout(1);
+        template = new KafkaTemplate<>(producers);
         // The default listener logs the payload of a failed send.
         template.setProducerListener(null);
     }

@@ -166,8 +166,10 @@ final class Intake {
             }
             torn = false;
         }
-        // Before the partition is paused, this makes the client drop what it has unpacked.
-        return poll(Duration.ZERO);
+        // Only while the partition is not paused does the client drop what it has unpacked.
+        var records = poll(Duration.ZERO);
+        consumer.pause(unreadable.keySet().stream().filter(this::isStopped).toList());
+        return records;
     }
 
     /** After an Error while unpacking, the next poll names the partition in an exception without a cause. */

@@ -30,6 +30,8 @@ import org.springframework.util.Assert;
 record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer, Map<String, Object> admin,
         Duration maxPollInterval) {
     private static final String BROKERS = "bootstrap.servers";
+    private static final String REQUEST_TIMEOUT = "request.timeout.ms";
+    private static final String CALL_TIMEOUT = "default.api.timeout.ms";
 
     static KafkaSettings of(ApplicationContext context, String group) {
         ConsumerFactory<?, ?> consumers = only(context, ConsumerFactory.class);
@@ -47,6 +49,11 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
         if (isSet(context, "bootstrap-servers") || isSet(context, "properties.bootstrap.servers")) {
             admin = copy(base, administering);
             admin.put(BROKERS, administering.getOrDefault(BROKERS, base.get(BROKERS)));
+        }
+        // Unlike a consumer, an admin client refuses a timeout for calls that is below the one for requests.
+        if (admin.containsKey(CALL_TIMEOUT)) {
+            admin.put(REQUEST_TIMEOUT,
+                    Math.min(number(admin.get(CALL_TIMEOUT)), number(admin.getOrDefault(REQUEST_TIMEOUT, 30_000))));
         }
         try {
             // Making the clients would also resolve names and log in, which an outage can prevent.
@@ -69,8 +76,8 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
     Map<String, Object> observer() {
         var config = new HashMap<>(consumer);
         config.computeIfPresent("client.id", (key, id) -> id + "-positions");
-        config.put("request.timeout.ms", 5_000);
-        config.put("default.api.timeout.ms", 15_000);
+        config.put(REQUEST_TIMEOUT, 5_000);
+        config.put(CALL_TIMEOUT, 15_000);
         return config;
     }
 
@@ -103,11 +110,15 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
         // A dead letter is an exact copy, in the partition that its key hashes to.
         List.of("transactional.id", "transaction.two.phase.commit.enable", "interceptor.classes", "partitioner.class",
                 "partitioner.ignore.keys").forEach(config::remove);
+        // These mean nothing to a consumer, but can keep an idempotent producer from starting.
+        List.of("retries", "max.in.flight.requests.per.connection", "delivery.timeout.ms").forEach(config::remove);
+        // The original may have fitted only when compressed. This codec needs no native library.
+        config.put("compression.type", "gzip");
         config.put("key.serializer", ByteArraySerializer.class);
         config.put("value.serializer", ByteArraySerializer.class);
         config.put("acks", "all");
-        config.put("max.request.size", 32 << 20);
-        config.put("buffer.memory", 32 << 20);
+        config.put("max.request.size", DeadLetters.MAX_BYTES);
+        config.put("buffer.memory", DeadLetters.MAX_BYTES);
         config.put("max.block.ms", DeadLetters.WAIT_MILLIS);
         config.put("linger.ms", 0);
         return config;

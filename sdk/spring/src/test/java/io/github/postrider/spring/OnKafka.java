@@ -41,7 +41,7 @@ abstract class OnKafka {
     @BeforeEach
     void createTopic() throws Exception {
         brokers = Servers.variable("POSTRIDER_TEST_KAFKA");
-        admin = Admin.create(Map.of("bootstrap.servers", brokers));
+        admin = Admin.create(Map.of("bootstrap.servers", brokers, "client.id", "test"));
         admin.createTopics(List.of(new NewTopic(topic, 2, (short) 1))).all().get();
     }
 

@@ -12,6 +12,7 @@ import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.RecordsToDelete;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -64,13 +65,34 @@ class PositionsTest extends OnKafka {
         assertThat(applied).containsExactly("a", "b", "b", "c", "d");
     }
 
+    @ParameterizedTest
+    @MethodSource("unusualPools")
+    @EnabledIfEnvironmentVariable(named = "POSTRIDER_TEST_TIER", matches = "full")
+    void lockedRowDelaysOnlyTheCommit(Stack stack, CapturedOutput log) throws Exception {
+        send(1, "postponed");
+        start(stack, List.of());
+        await(() -> committed(0) == 0 && consumer.status().waiting().size() == 1);
+        try (var other = service.database().jdbc().getDataSource().getConnection()) {
+            other.setAutoCommit(false);
+            new Sql(other, stack.database()).update("UPDATE inbox_watermarks SET version = version");
+            send(0, "a");
+            await(() -> error().contains("cannot use the inbox"));
+            send(0, "b");
+            await(() -> applied.contains("b"));
+            assertThat(committed(0)).isZero();
+            other.rollback();
+        }
+        await(() -> committed(0) == 4 && consumer.status().error() == null);
+        assertThat(log).containsOnlyOnce("waits at its handler's request").doesNotContain("start again");
+    }
+
     /** With the longer timeout, the pool hides the outage. */
     @ParameterizedTest
     @ValueSource(ints = {250, 30_000})
-    @Tag("wide")
+    @EnabledIfEnvironmentVariable(named = "POSTRIDER_TEST_TIER", matches = "full")
     void restoreDuringAnOutageKeepsTheOrder(int poolTimeout) throws Exception {
         System.setProperty(UNCHECKED_FOR, "0");
-        try (var proxy = new DatabaseProxy(Database.POSTGRES)) {
+        try (var proxy = new TcpProxy(Database.POSTGRES)) {
             send(0, "a", "b");
             start(List.of(), Servers.urlThrough(proxy, Database.POSTGRES),
                     "spring.datasource.hikari.connection-timeout=" + poolTimeout);
@@ -94,7 +116,7 @@ class PositionsTest extends OnKafka {
     @Test
     @Tag("wide")
     void effectThatAFailoverHasLostIsAppliedAgain() throws Exception {
-        try (var proxy = new DatabaseProxy(Database.POSTGRES)) {
+        try (var proxy = new TcpProxy(Database.POSTGRES)) {
             start(List.of(), Servers.urlThrough(proxy, Database.POSTGRES),
                     "spring.datasource.hikari.connection-timeout=250");
             send(0, "postponed");

@@ -32,7 +32,7 @@ final class Servers {
     private Servers() {}
 
     /** Returns the URL of a test's database behind a proxy, as a property for {@link Service#start}. */
-    static String urlThrough(DatabaseProxy proxy, Database kind) {
+    static String urlThrough(TcpProxy proxy, Database kind) {
         URI server = URI.create(variable("POSTRIDER_TEST_" + kind));
         URI proxied = URI.create("db://" + server.getRawUserInfo() + "@" + proxy.address());
         return "spring.datasource.url=" + jdbcUrl(kind, proxied, "/{database}");

@@ -1,21 +1,29 @@
 package io.github.postrider.spring;
 
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
 import java.net.URI;
+import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.UnaryOperator;
 
-/** Stands before a shared database, so that one test can have an outage. */
-final class DatabaseProxy implements AutoCloseable {
+/** Stands before a shared server, so that one test can have an outage. */
+final class TcpProxy implements AutoCloseable {
     private final ServerSocket listener = new ServerSocket(0, 50, InetAddress.getLoopbackAddress());
     private final List<Socket> sockets = new CopyOnWriteArrayList<>();
     private volatile boolean down;
+    private volatile boolean frozen;
 
-    DatabaseProxy(Database kind) throws IOException {
-        URI server = URI.create(Servers.variable("POSTRIDER_TEST_" + kind));
+    TcpProxy(Database kind) throws IOException {
+        this(URI.create(Servers.variable("POSTRIDER_TEST_" + kind)));
+    }
+
+    TcpProxy(URI server) throws IOException {
         inBackground(() -> {
             while (true) {
                 Socket client = listener.accept();
@@ -25,8 +33,10 @@ final class DatabaseProxy implements AutoCloseable {
                 }
                 var upstream = new Socket(server.getHost(), server.getPort());
                 sockets.addAll(List.of(client, upstream));
-                pipe(client, upstream);
-                pipe(upstream, client);
+                pipe(client, upstream, bytes -> bytes);
+                // A broker names its own address, which would lead the client around the proxy.
+                pipe(upstream, client, bytes -> bytes.replace(server.getHost() + asBytes(server.getPort()),
+                        server.getHost() + asBytes(listener.getLocalPort())));
             }
         });
     }
@@ -42,6 +52,11 @@ final class DatabaseProxy implements AutoCloseable {
         }
     }
 
+    /** Keeps accepting connections, but passes nothing. */
+    void freeze() {
+        frozen = true;
+    }
+
     void restore() {
         down = false;
     }
@@ -52,13 +67,23 @@ final class DatabaseProxy implements AutoCloseable {
         cut();
     }
 
-    private static void pipe(Socket from, Socket to) {
+    private void pipe(Socket from, Socket to, UnaryOperator<String> edit) {
         inBackground(() -> {
             try (from; to) {
                 to.setTcpNoDelay(true);
-                from.getInputStream().transferTo(to.getOutputStream());
+                var buffer = new byte[1 << 16];
+                for (int count; (count = from.getInputStream().read(buffer)) >= 0; ) {
+                    if (!frozen) {
+                        to.getOutputStream()
+                                .write(edit.apply(new String(buffer, 0, count, ISO_8859_1)).getBytes(ISO_8859_1));
+                    }
+                }
             }
         });
+    }
+
+    private static String asBytes(int port) {
+        return new String(ByteBuffer.allocate(4).putInt(port).array(), ISO_8859_1);
     }
 
     private interface Work {
