@@ -30,6 +30,8 @@ import org.springframework.util.Assert;
 record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer, Map<String, Object> admin,
         Duration maxPollInterval) {
     private static final String BROKERS = "bootstrap.servers";
+    private static final String REQUEST_TIMEOUT = "request.timeout.ms";
+    private static final String CALL_TIMEOUT = "default.api.timeout.ms";
 
     static KafkaSettings of(ApplicationContext context, String group) {
         ConsumerFactory<?, ?> consumers = only(context, ConsumerFactory.class);
@@ -48,6 +50,11 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
             admin = copy(base, administering);
             admin.put(BROKERS, administering.getOrDefault(BROKERS, base.get(BROKERS)));
         }
+        // Unlike a consumer, an admin client refuses a timeout for calls that is below the one for requests.
+        if (admin.containsKey(CALL_TIMEOUT)) {
+            admin.put(REQUEST_TIMEOUT,
+                    Math.min(number(admin.get(CALL_TIMEOUT)), number(admin.getOrDefault(REQUEST_TIMEOUT, 30_000))));
+        }
         try {
             // Making the clients would also resolve names and log in, which an outage can prevent.
             new ProducerConfig(producer);
@@ -56,6 +63,26 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
         } catch (ConfigException e) {
             throw new IllegalStateException("Kafka's client refuses a setting; correct it in spring.kafka.*", e);
         }
+    }
+
+    /** Returns the consumer's settings with a limit on the records of one poll. */
+    Map<String, Object> consumer(int records) {
+        var config = new HashMap<>(consumer);
+        config.merge("max.poll.records", records, (own, limit) -> Math.min(number(own), records));
+        return config;
+    }
+
+    /** Returns the settings for asking about the consumer's topics and group, which its own account may do. */
+    Map<String, Object> observer() {
+        var config = new HashMap<>(consumer);
+        config.computeIfPresent("client.id", (key, id) -> id + "-positions");
+        config.put(REQUEST_TIMEOUT, 5_000);
+        config.put(CALL_TIMEOUT, 15_000);
+        return config;
+    }
+
+    private static int number(Object setting) {
+        return Integer.parseInt(setting.toString().strip());
     }
 
     private static Map<String, Object> consumer(Map<String, Object> config, String group) {
@@ -69,6 +96,8 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
         config.put("value.deserializer", ByteArrayDeserializer.class);
         // A resumed partition is fetched only after the broker has answered for the idle ones.
         config.putIfAbsent("fetch.max.wait.ms", 100);
+        // The client finds new partitions only when it refreshes its metadata.
+        config.putIfAbsent("metadata.max.age.ms", 10_000);
         // Under the newer group protocol, the broker sets the timeout and the client refuses one.
         if (!"consumer".equalsIgnoreCase(String.valueOf(config.get("group.protocol")))
                 && !config.containsKey("heartbeat.interval.ms")) {
@@ -81,11 +110,15 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
         // A dead letter is an exact copy, in the partition that its key hashes to.
         List.of("transactional.id", "transaction.two.phase.commit.enable", "interceptor.classes", "partitioner.class",
                 "partitioner.ignore.keys").forEach(config::remove);
+        // These mean nothing to a consumer, but can keep an idempotent producer from starting.
+        List.of("retries", "max.in.flight.requests.per.connection", "delivery.timeout.ms").forEach(config::remove);
+        // The original may have fitted only when compressed. This codec needs no native library.
+        config.put("compression.type", "gzip");
         config.put("key.serializer", ByteArraySerializer.class);
         config.put("value.serializer", ByteArraySerializer.class);
         config.put("acks", "all");
-        config.put("max.request.size", 32 << 20);
-        config.put("buffer.memory", 32 << 20);
+        config.put("max.request.size", DeadLetters.MAX_BYTES);
+        config.put("buffer.memory", DeadLetters.MAX_BYTES);
         config.put("max.block.ms", DeadLetters.WAIT_MILLIS);
         config.put("linger.ms", 0);
         return config;

@@ -7,7 +7,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /** Runs the consumer's own statements on a transaction's connection, without the service's JdbcTemplate settings. */
-record Sql(Connection connection, Database database) {
+record Sql(Connection connection, Database database, int timeoutSeconds) {
     interface Work<T> {
         T run(Sql sql) throws SQLException;
     }
@@ -15,6 +15,38 @@ record Sql(Connection connection, Database database) {
     /** Runs work in a transaction of its own, and throws a Failure for which no event is at fault. */
     interface Apart {
         <T> T run(Work<T> work);
+    }
+
+    /** Restores a setting. Its own failure does not hide that of the work. */
+    interface Undo extends AutoCloseable {
+        @Override
+        void close() throws SQLException;
+    }
+
+    Sql(Connection connection, Database database) {
+        this(connection, database, 0);
+    }
+
+    /**
+     * Lets the server end the work's waits for a row after about a second, so that a frozen member holds no worker and
+     * no session. The session has its own limit again afterwards.
+     */
+    @SuppressWarnings("try")
+    <T> T briefly(Work<T> work) throws SQLException {
+        if (database.isMySqlOrMariaDb()) {
+            update("SET @postrider_lock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1");
+            try (Undo undo = () -> update("SET innodb_lock_wait_timeout = @postrider_lock_wait")) {
+                return work.run(this);
+            }
+        }
+        if (database == Database.H2) {
+            return work.run(this);
+        }
+        String own = texts("SELECT current_setting('lock_timeout')").get(0);
+        texts("SELECT set_config('lock_timeout', '1s', true)");
+        T result = work.run(this); // After a failure, the rollback restores the setting.
+        texts("SELECT set_config('lock_timeout', ?, true)", own);
+        return result;
     }
 
     int update(String statement, Object... parameters) throws SQLException {
@@ -36,6 +68,9 @@ record Sql(Connection connection, Database database) {
 
     PreparedStatement prepare(String statement, Object... parameters) throws SQLException {
         var prepared = connection.prepareStatement(statement);
+        if (timeoutSeconds > 0) {
+            prepared.setQueryTimeout(timeoutSeconds);
+        }
         for (int i = 0; i < parameters.length; i++) {
             prepared.setObject(i + 1, parameters[i]);
         }
