@@ -5,17 +5,29 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.github.postrider.spring.PostriderConsumer.Deleted;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.RecordsToDelete;
+import org.apache.kafka.clients.consumer.Consumer;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.kafka.clients.consumer.OffsetCommitCallback;
+import org.apache.kafka.common.errors.OffsetMetadataTooLarge;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.boot.test.system.CapturedOutput;
 
 /** The positions on real servers. Each call of send ends with a marker, which takes an offset. */
@@ -225,6 +237,52 @@ class PositionsTest extends OnKafka {
         await(() -> applied.size() == 8 && committed(0) == 7);
         assertThat(applied).doesNotHaveDuplicates();
         assertThat(consumer.status().deleted()).isEmpty();
+    }
+
+    /** A broker's limit cannot be changed while it runs, so a proxy of the client plays it. */
+    @ParameterizedTest
+    @CsvSource({"200, dead_letter_topic", "100, position", "20, ''"})
+    @Tag("wide")
+    void markIsTheLastThingDroppedFromMetadataThatIsTooLong(int limit, String kept) throws Exception {
+        send(0, "a");
+        start(List.of());
+        await(() -> committed(0) == 2);
+        consumer.stop();
+        send(0, "unhandled");
+        var properties = service.bean(PostriderProperties.class);
+        var kafka = KafkaSettings.of(service.context(), topic);
+        var refused = new AtomicInteger();
+        Consumer<byte[], byte[]> client = refusing(new KafkaConsumer<>(kafka.consumer()), limit, refused);
+        var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
+        var intake = new Intake(client, properties.replayTopic(), backlog, false);
+        var parked = new Parked(topic, properties.onFailure(), null);
+        resetOffset(0, 1);
+        try (var logs = new Logs(Admin.create(kafka.observer()), topic);
+                var rounds = new Rounds(service.bean(DataSource.class), properties);
+                var member = new Member(client, properties, backlog, parked, intake,
+                        new Positions(properties, intake, backlog, parked, logs, rounds, new Gaps(topic)),
+                        Duration.ofDays(1))) {
+            await(() -> {
+                member.step();
+                return refused.get() > 0 && committed(0) == 2;
+            });
+        }
+        assertThat(offset(0).metadata()).contains(kept).hasSizeLessThanOrEqualTo(limit);
+    }
+
+    @SuppressWarnings("unchecked")
+    private static Consumer<byte[], byte[]> refusing(Consumer<byte[], byte[]> real, int limit, AtomicInteger refused) {
+        var proxies = new ProxyFactory(real);
+        proxies.addAdvice((MethodInterceptor) call -> {
+            if (call.getMethod().getName().equals("commitAsync") && ((Map<?, OffsetAndMetadata>) call.getArguments()[0])
+                    .values().stream().anyMatch(offset -> offset.metadata().length() > limit)) {
+                refused.incrementAndGet();
+                ((OffsetCommitCallback) call.getArguments()[1]).onComplete(Map.of(), new OffsetMetadataTooLarge());
+                return null;
+            }
+            return call.proceed();
+        });
+        return (Consumer<byte[], byte[]>) proxies.getProxy();
     }
 
     private void restoreTo(long row, String lost) {
