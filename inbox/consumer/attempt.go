@@ -106,7 +106,11 @@ func (t *attempt) apply(ctx context.Context) error {
 	}
 	todo, perCall, step := t.jobs, 1, t.applyOne
 	if taker, ok := t.Fence.(inbox.Taker); ok { // One statement deduplicates them all.
-		fresh, err := taker.Take(ctx, t.tx.SQL, t.jobs.records())
+		var tx outbox.Tx = t.tx.SQL
+		if bounded, ok := t.rows().(impatient); ok && slices.ContainsFunc(t.jobs, t.usesInbox) {
+			tx = bounded
+		}
+		fresh, err := taker.Take(ctx, tx, t.jobs.records())
 		if err != nil {
 			return fmt.Errorf("deduplicate events: %w", err)
 		}
@@ -132,7 +136,9 @@ func (t *attempt) applyOne(ctx context.Context, one batch) (err error) {
 		return t.handle(ctx, one)
 	}
 	var tx outbox.Tx = t.tx
-	if _, businessKey := t.Fence.(*inbox.BusinessKey); !businessKey && !t.remembers(j) { // A user's own fence may expect a *sql.Tx.
+	if _, businessKey := t.Fence.(*inbox.BusinessKey); t.remembers(j) {
+		tx = t.rows()
+	} else if !businessKey { // A user's own fence may expect a *sql.Tx.
 		if err := t.tx.Begin(ctx); err != nil {
 			return err
 		}
@@ -184,6 +190,9 @@ func (t *attempt) handle(ctx context.Context, b batch) error {
 
 // guard runs the user's code under HandlerTimeout, and turns a panic into an error.
 func (a *applier) guard(ctx context.Context, first *job, f func(context.Context) error) (err error) {
+	if first.from.Suspects(first.item.Record.Offset) {
+		a.log(first).Info("handling one of the first events after a restart or takeover; if the process keeps dying, suspect it")
+	}
 	if a.HandlerTimeout > 0 {
 		var cancel context.CancelFunc
 		cause := fmt.Errorf("%w (%s): %w", failure.ErrHandlerTimeout, a.HandlerTimeout, context.DeadlineExceeded)

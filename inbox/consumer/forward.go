@@ -101,10 +101,10 @@ func (a *applier) park(j *job) bool {
 		return true
 	}
 	result := a.pool.Run(j.from.Ctx, rowLocks{a, batch{j}}, func(ctx context.Context, tx *txn.Tx) error {
-		t, applied := &attempt{applier: a, tx: tx}, false
-		err := a.insertParked(ctx, tx, j)
+		t, applied := &attempt{applier: a, tx: tx, jobs: batch{j}}, false
+		err := a.insertParked(ctx, t.rows(), j)
 		if err = cmp.Or(err, batch{j}.checkTrust()); err == nil && a.remembers(j) {
-			err = t.undone(ctx, func() (err error) { applied, err = a.isApplied(ctx, tx, j); return err })
+			err = t.undone(ctx, func() (err error) { applied, err = a.isApplied(ctx, t.rows(), j); return err })
 		}
 		if err != nil || applied {
 			return err

@@ -174,7 +174,8 @@ type Options struct {
 	OffsetLost OffsetLost // defaults to StopOnLoss
 
 	// MaxBufferedBytes limits the memory for unfinished records, and is shared evenly among the partitions. One whose share
-	// is full is not fetched until half of it is free. Defaults to 64 MiB.
+	// is full is not fetched until half of it is free. Defaults to 64 MiB. A compressed batch of records may unpack to this
+	// size, or to 64 MiB if that is more. A larger one stops its partition.
 	MaxBufferedBytes int
 	// RevokeTimeout is how long a rebalance waits for running handlers before their context ends.
 	// Defaults to 30s; the group's rebalance timeout is set 30s above it.

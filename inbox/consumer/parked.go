@@ -86,7 +86,7 @@ func (t *attempt) checkParking(ctx context.Context, j *job) (parked bool, err er
 	}
 	// After a later prune, the inbox could no longer tell whether the event is new, so it is asked now and rolled back.
 	if !j.unapplied && t.usesInbox(j) {
-		if j.unapplied, err = t.Fence.Apply(ctx, t.tx, j.record, doNothing); err != nil && !errors.Is(err, inbox.ErrEventID) {
+		if j.unapplied, err = t.Fence.Apply(ctx, t.rows(), j.record, doNothing); err != nil && !errors.Is(err, inbox.ErrEventID) {
 			return false, err
 		} else if err == nil && !j.unapplied { // It is a duplicate, whatever has happened to its key since.
 			return false, nil
@@ -163,7 +163,7 @@ func (t *attempt) unpark(ctx context.Context, j *job) error {
 	if e := &j.event; j.release {
 		return t.exec(ctx, purpose, t.parked.release, t.Group, e.Topic, inbox.KeyText(e.Key), e.Partition, e.Offset)
 	}
-	err := t.insertParked(ctx, t.tx, j)
+	err := t.insertParked(ctx, t.rows(), j)
 	if err == nil {
 		err = t.exec(ctx, purpose, t.parked.remove, t.Group, j.id)
 	}
@@ -172,7 +172,7 @@ func (t *attempt) unpark(ctx context.Context, j *job) error {
 	}
 	// A discarded event gets an inbox row, in case its original is read again. A watermark would discard older events too.
 	if err == nil && j.discard && t.usesInbox(j) {
-		_, err = t.isApplied(ctx, t.tx, j)
+		_, err = t.isApplied(ctx, t.rows(), j)
 	}
 	return err
 }

@@ -76,10 +76,18 @@ func (a *applier) removeApplied(ctx context.Context, id string) error {
 	return nil
 }
 
-func (a *applier) readParked(ctx context.Context, query string, args ...any) (values []string, err error) {
-	rows, err := a.DB.QueryContext(ctx, query, args...)
+func (a *applier) readParked(ctx context.Context, query string, args ...any) ([]string, error) {
+	values, err := readTexts(a.DB.QueryContext(ctx, query, args...))
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", a.ParkedTable, err)
+	}
+	return values, nil
+}
+
+// readTexts takes the result of a query for one column.
+func readTexts(rows *sql.Rows, err error) (values []string, _ error) {
+	if err != nil {
+		return nil, err
 	}
 	defer rows.Close()
 	for err == nil && rows.Next() {

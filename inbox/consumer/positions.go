@@ -127,7 +127,7 @@ func (a *applier) Connect(ctx context.Context, round func(context.Context, posit
 	if !a.noticeOutage(ctx, result) && time.Since(p.failing) < a.pool.StallAfter {
 		return
 	}
-	if err := fmt.Errorf("save the group's positions in %s: %w", p.Name, result.Err); a.health.Report(health.Positions, health.Outage(err)) {
+	if err := fmt.Errorf("save the group's positions in the database's table %s: %w", p.Name, result.Err); a.health.Report(health.Positions, health.Outage(err)) {
 		a.Logger.Error("cannot save the positions; offsets are not committed until that succeeds", "error", err)
 	}
 }

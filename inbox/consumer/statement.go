@@ -129,6 +129,9 @@ func (t *attempt) claims() (transactions [][]Statement) {
 		if len(claims) == 0 && slices.ContainsFunc(b, (*job).hasID) {
 			return nil
 		}
+		if len(claims) > 0 && t.usesInbox(b[0]) && b.mayBeHeld() {
+			claims[0].Query = boundInsert(t.Dialect, claims[0].Query)
+		}
 		for _, s := range claims {
 			statements = append(statements, Statement{Query: s.Query, Args: s.Args})
 		}

@@ -116,6 +116,9 @@ func mysqlCause(err error) cause {
 // RolledBack reports whether err holds an error with which MySQL rolls back the whole transaction.
 func RolledBack(err error) bool { return hasMySQLCode(err, "1020", "1213", "3101") }
 
+// LockTimeout reports whether the server has ended a wait for a lock.
+func LockTimeout(err error) bool { return HasSQLState(err, "55P03") || hasMySQLCode(err, "1205") }
+
 // NoTransaction reports whether a statement about a savepoint has failed because its transaction is gone.
 func NoTransaction(err error) bool {
 	return hasMySQLCode(err, "1305") || HasSQLState(err, "25P01") || err != nil && strings.Contains(err.Error(), "no such savepoint")

@@ -33,7 +33,7 @@ func (m *Member) newClient() (*kgo.Client, error) {
 	options := []kgo.Opt{
 		kgo.Balancers(kgo.CooperativeStickyBalancer(), kgo.RangeBalancer()), // Python's client shares only the second.
 		kgo.MetadataMaxAge(metadataAge),
-		kgo.FetchMaxBytes(16 << 20), kgo.FetchMaxWait(fetchWait),
+		kgo.FetchMaxBytes(16 << 20), kgo.FetchMaxWait(fetchWait), kgo.WithDecompressor(m.unpacker),
 		kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(maxCopyBytes),
 		kgo.DialTimeout(dialTimeout), kgo.RetryBackoffFn(pauseAfter),
 		kgo.WithHooks(clientHooks{m}),

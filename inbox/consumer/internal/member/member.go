@@ -96,6 +96,7 @@ type Member struct {
 	patterns *patterns // It is nil if Topics holds names.
 	replays  replayWatch
 	topicIDs *topicIDs
+	unpacker *unpacker
 
 	advertised advertised
 
@@ -133,6 +134,7 @@ func New(c Config) *Member {
 		topicIDs: &topicIDs{known: map[string][][16]byte{}, owned: map[string][]*Partition{}},
 		commits:  make(chan struct{}, 1), oversized: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
 		rounds: make(chan struct{}, 1), assignments: make(chan struct{}, 1), saves: make(chan struct{}, 1),
+		unpacker: newUnpacker(c.MaxBufferedBytes),
 	}
 }
 
@@ -163,7 +165,7 @@ func (m *Member) session(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() { m.watchKafka(reading); stop() })
 	loops.Go(func() { m.poll(reading) })
-	loops.Go(func() { m.keepPositions(reading) })
+	m.running.Go(func() { m.keepPositions(reading) }) // The stop does not wait for it, since SQLite's busy wait ignores a context.
 	loops.Go(func() { m.commitOften(reading) })
 	loops.Go(func() { m.reportWaits(reading) })
 	loops.Go(func() { m.OnSession(reading, client) })

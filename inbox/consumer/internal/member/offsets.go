@@ -100,6 +100,9 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 				if start >= 0 {
 					p.begin(o.topicID, from[topic][at.Partition].EpochOffset(), committed, max(start, b.end))
 				}
+				if committed >= 0 {
+					p.inherited.Store(cmp.Or(o.log, &anyBounds).end)
+				}
 				p.track(o)
 			})
 		}

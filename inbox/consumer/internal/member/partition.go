@@ -39,6 +39,8 @@ type Partition struct {
 	cancel       context.CancelFunc
 	closed, idle chan struct{} // They are closed when no work may start, and when all work has then ended.
 	doubts       atomic.Int64  // How often it has been held. It changes under mu.
+	inherited    atomic.Int64  // An earlier owner can have read the records below this offset.
+	announced    atomic.Int64  // The calls of Suspects that were about those.
 
 	mu                sync.Mutex
 	queue             *keyqueue.Queue
@@ -89,6 +91,15 @@ func (p *Partition) prepare() {
 	if p.m.Applier.Prepare(p) {
 		p.locked(func() { p.prepared = true; p.startWorkers() })
 	}
+}
+
+// Inherited reports whether an earlier owner can have begun to handle a record.
+func (p *Partition) Inherited(offset int64) bool { return offset < p.inherited.Load() }
+
+// Suspects reports whether a handler is one of the first for inherited records. An event that killed the earlier owner is
+// among those, at the latest after a few deaths, because the others are applied meanwhile.
+func (p *Partition) Suspects(offset int64) bool {
+	return p.Inherited(offset) && p.announced.Add(1) <= int64(p.m.Concurrency)
 }
 
 // push queues fetched records. A closing partition drops them, because its next owner reads them again.

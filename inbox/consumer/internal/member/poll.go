@@ -70,6 +70,8 @@ func (m *Member) distribute(fetches kgo.Fetches, ended error) {
 		switch {
 		case f.Err == nil:
 			m.Health.Clear(problemFetch(at))
+		case errors.Is(f.Err, errUnpackLater):
+			m.unpacker.used.Store(0)
 		case errors.As(f.Err, new(*kgo.ErrDataLoss)): // It was handled above.
 		case errors.Is(f.Err, kgo.ErrClientClosed), errors.Is(f.Err, errStopping), ended != nil && errors.Is(f.Err, ended):
 		default:
@@ -100,6 +102,7 @@ func (m *Member) fetchFailed(at TopicPartition, p *Partition, err error) {
 			return
 		}
 		resumeLater()
+		p.locked(func() { err = fmt.Errorf("from offset %d: %w", max(0, p.queue.Expected()), err) })
 	}
 	// The client repeats an error while it lasts, but an idle partition never shows that it has ended.
 	if m.Health.ReportFor(2*metadataAge, problemFetch(at), m.unreadable(at, fmt.Errorf("read %s: %w", at, err))) {

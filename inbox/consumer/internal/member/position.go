@@ -171,6 +171,9 @@ func (p *Partition) settle(c claim, row int64) (again bool) {
 func (p *Partition) start() (again bool) {
 	s := p.standing
 	b := *cmp.Or(s.log, &anyBounds)
+	if !s.started && s.row != position.None && s.needs == position.None { // Its earlier owner need not have committed.
+		p.inherited.Store(b.end)
+	}
 	start, row := position.Start(position.Facts{Offset: s.saved, Mark: s.mark, Row: s.row, LogStart: b.start, LogEnd: b.end})
 	switch {
 	case start > b.end:

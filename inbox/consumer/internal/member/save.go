@@ -46,10 +46,12 @@ func signal(c chan<- struct{}) {
 func (m *Member) saveLast(ctx context.Context, leaving []*Partition) {
 	ctx, cancel := context.WithTimeout(ctx, lastRoundTimeout)
 	defer cancel()
-	m.save(ctx, slices.DeleteFunc(slices.Clone(leaving), func(p *Partition) (unchanged bool) {
+	changed := slices.DeleteFunc(slices.Clone(leaving), func(p *Partition) (unchanged bool) {
 		p.locked(func() { unchanged = p.standing == nil || p.standing.held || p.standing.saved == p.queue.Offset() })
 		return unchanged
-	}))
+	})
+	m.running.Go(func() { m.save(ctx, changed); cancel() })
+	<-ctx.Done()
 }
 
 // save is one round. The Applier reports its failure, and the next round repeats it.

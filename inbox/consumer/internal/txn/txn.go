@@ -37,6 +37,7 @@ type Tx struct {
 	mu      sync.Mutex
 	step    step
 	aborted error
+	defers  bool // See DeferAbort.
 }
 
 // step is a snapshot of a transaction's progress.
@@ -102,9 +103,22 @@ func (t *Tx) Enter(phase failure.Phase) {
 func (t *Tx) Abort(cause error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.aborted = cause; t.step.phase != failure.Commit {
+	if t.aborted = cause; t.step.phase != failure.Commit && !t.defers {
 		t.cancel(cause)
 	}
+}
+
+// DeferAbort keeps Abort from separating a few short statements, until end is called.
+func (t *Tx) DeferAbort() (end func()) {
+	set := func(defers bool) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.defers = defers; !defers && t.aborted != nil {
+			t.cancel(t.aborted)
+		}
+	}
+	set(true)
+	return func() { set(false) }
 }
 
 // Begin begins the transaction if that is still to do, and prepares for one of the consumer's own statements.

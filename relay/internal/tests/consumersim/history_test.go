@@ -30,6 +30,7 @@ type history struct {
 	launched             int
 	due                  []*kgo.Record // What the database must have, in order.
 	written              int
+	attempts             atomic.Int64
 	down, locked         atomic.Bool // The database refuses everything, or only changes of the positions.
 }
 
@@ -84,6 +85,10 @@ func (h *history) launch(dsn string) *replica {
 			_, err := tx.ExecContext(ctx, noteEffect, e.ID, string(e.Key), 0)
 			return err
 		},
+		Hooks: consumer.Hooks{Start: func(ctx context.Context, _ consumer.Event) (context.Context, func(error)) {
+			h.attempts.Add(1)
+			return ctx, func(error) {}
+		}},
 		Logger: slog.New(slog.NewTextHandler(h.world, nil)).With("by", h.launched),
 	})
 	var ctx context.Context

@@ -120,7 +120,7 @@ var episodes = map[string]func(*history){
 		zombie.base.cut() // No connection survives a restore.
 	},
 	"a lock on the positions": func(h *history) {
-		before := h.groupOffsets()
+		before, attempts := h.groupOffsets(), h.attempts.Load()-int64(h.written)
 		h.locked.Store(true)
 		defer h.locked.Store(false)
 		for range 2 {
@@ -129,6 +129,7 @@ var episodes = map[string]func(*history){
 			time.Sleep(2 * time.Second)
 		}
 		require.True(h.t, h.committedIs(before), "K05: an offset is committed that was not saved")
+		require.Equal(h.t, attempts, h.attempts.Load()-int64(h.written), "P5: a lock has made events come again")
 	},
 	"an operator's rewind": func(h *history) {
 		before := h.logEnds()

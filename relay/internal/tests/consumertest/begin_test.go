@@ -44,7 +44,9 @@ func (t *trips) count(text string) (n int) {
 }
 
 func (t *trips) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
-	t.note("|", data.SQL)
+	if !strings.Contains(data.SQL, "inbox_watermarks") { // The positions are saved beside the events.
+		t.note("|", data.SQL)
+	}
 	return ctx
 }
 

@@ -40,7 +40,7 @@ func TestPause_FromAHandlerFinishesItsEventAndKeepsTheMembership(t *testing.T) {
 
 	c.Resume()
 	w.awaitEffects(4)
-	w.awaitMetadata(0, "dead-letter-topic=")
+	w.awaitMetadata(0, `.dead"}`)
 	require.NoError(t, c.Ready())
 	require.Empty(t, append(w.lines("partitions revoked"), w.lines("partitions lost")...))
 }
