@@ -6,6 +6,11 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/inbox/consumer/internal/member"
 )
 
 // slowLog is a logger's end that takes a second for each line, and counts those that are written.
@@ -29,7 +34,8 @@ func TestGuard_NoLineAfterTheEnd(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			lines := 0
 			c := &applier{Options: &Options{SlowHandler: time.Minute, Logger: slog.New(slowLog{lines: &lines})}}
-			if err := c.guard(t.Context(), &job{}, func(context.Context) error { time.Sleep(took); return nil }); err != nil {
+			j := &job{from: &member.Partition{}, item: &keyqueue.Item{Record: &kgo.Record{}}}
+			if err := c.guard(t.Context(), j, func(context.Context) error { time.Sleep(took); return nil }); err != nil {
 				t.Fatal(err)
 			}
 			atEnd := lines

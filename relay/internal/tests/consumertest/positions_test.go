@@ -129,7 +129,7 @@ func TestPositions_AMissingTableStopsRunUnlessLossesAreAccepted(t *testing.T) {
 	w := small(t, 1)
 	w.exec("DROP TABLE inbox_watermarks")
 	r := w.start(nil)
-	<-r.done
+	w.awaitStop(r)
 	require.ErrorContains(t, r.err, "postrider schema apply --only inbox")
 	w.start(func(o *consumer.Options) { o.OffsetLost = consumer.ContinueOnLoss })
 	w.consumeTo(0, 2)
@@ -144,10 +144,10 @@ func TestPositions_AMissingGrantStopsRunWithTheStatement(t *testing.T) {
 		if s.dialect == outbox.Postgres {
 			var schema string
 			require.NoError(t, w.db.QueryRow("SELECT current_schema()").Scan(&schema))
-			w.exec("CREATE ROLE "+user+" LOGIN", "GRANT USAGE ON SCHEMA "+schema+" TO "+user, "GRANT ALL ON effects_n_seq TO "+user)
+			w.exec("CREATE ROLE "+user+" LOGIN PASSWORD 'test'", "GRANT USAGE ON SCHEMA "+schema+" TO "+user, "GRANT ALL ON effects_n_seq TO "+user)
 			t.Cleanup(func() { w.exec("DROP OWNED BY "+user, "DROP ROLE "+user) })
 			u, _ := url.Parse(w.dsn)
-			u.User = url.User(user)
+			u.User = url.UserPassword(user, "test")
 			dsn = u.String()
 		} else {
 			w.exec("CREATE USER " + user)
@@ -163,7 +163,7 @@ func TestPositions_AMissingGrantStopsRunWithTheStatement(t *testing.T) {
 		db := s.connect(t, dsn)
 		t.Cleanup(func() { _ = db.Close() })
 		r := w.start(func(o *consumer.Options) { o.DB = db })
-		<-r.done
+		w.awaitStop(r)
 		_, grant, found := strings.Cut(r.err.Error(), "if a grant is missing, run ")
 		require.True(t, found, r.err)
 		w.exec(grant)
