@@ -64,7 +64,8 @@ func TestPgxHandler_CommitsItsWorkAndFollowUpsWithTheInboxRow(t *testing.T) {
 				require.Equal(t, []string{"0", "2", "4"}, w.effects("a"))
 				require.Equal(t, 6, w.count("SELECT count(*) FROM outbox_events"))
 				require.NoError(t, r.end())
-				require.Zero(t, pool.Stat().AcquiredConns())
+				// The stop can cancel a save of the positions, and pgx closes such a connection in the background.
+				w.await("the connections", func() bool { return pool.Stat().AcquiredConns() == 0 })
 				require.NoError(t, pool.Ping(t.Context()), "the pool is still the service's")
 			})
 		}
