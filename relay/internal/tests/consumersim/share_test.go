@@ -157,7 +157,7 @@ func TestPool_AConsumerDoesNotQueueBehindTheBacklogsOfOthers(t *testing.T) {
 			}
 			time.Sleep(12 * time.Second)
 			third.Resume()
-			time.Sleep(16 * time.Second)
+			time.Sleep(26 * time.Second) // On SQLite, the save of its positions can take its first turn.
 			require.Positive(s.t, running.Load())
 		})
 	}
