@@ -19,7 +19,9 @@ func (p *Pool) monitor(stop <-chan struct{}) {
 				"next", "call db.SetMaxIdleConns with the value of Options.MaxConcurrency", "max_concurrency", cap(p.slots))
 		}
 		var reason error
-		if inUse, size := p.usage(); p.full() && p.active.Load() > 0 {
+		trying := p.active.Load() > 0
+		trying = p.ended.Swap(false) || trying
+		if inUse, size := p.usage(); p.full() && trying {
 			reason = fmt.Errorf("%w (%d of %d in use)\nenlarge it, or keep Options.MaxConcurrency below its size\n"+
 				"in handlers, query through the transaction instead of the pool\nif queries hang, check the server and its locks", failure.ErrPoolFull, inUse, size)
 		} else if size > 0 && p.queued.Load() > 0 && p.active.Load() == 0 {

@@ -40,6 +40,7 @@ type Pool struct {
 
 	slots, probing semaphore
 	active, queued atomic.Int64              // Running attempts, and workers that wait in Acquire.
+	ended          atomic.Bool               // An attempt has ended since the monitor's last sample, and the next may not have begun.
 	dropped        atomic.Pointer[time.Time] // When the idle connections were last closed.
 }
 

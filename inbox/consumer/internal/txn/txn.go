@@ -51,6 +51,7 @@ type step struct {
 func (p *Pool) Run(parent context.Context, subject Subject, f func(context.Context, *Tx) error) failure.Attempt {
 	p.active.Add(1)
 	defer p.active.Add(-1)
+	defer p.ended.Store(true)
 	t := &Tx{pool: p, step: step{entered: time.Now()}}
 	// The context outlives the attempt, because a handler may have passed it on.
 	t.ctx, t.cancel = context.WithCancelCause(context.WithoutCancel(parent))
