@@ -34,6 +34,7 @@ const (
 type Report struct {
 	// Position repeats the offset, if the member has saved it in its database. Kafka's tools clear or outdate it.
 	Position *int64 `json:"position,omitempty"`
+	Assigned int64  `json:"assigned,omitempty"` // When the member got the partition, in Unix milliseconds.
 	TopicID  string `json:"topic_id,omitempty"` // It is in hex, and stands beside Position.
 
 	At              time.Time   `json:"at,omitzero"`
@@ -42,8 +43,8 @@ type Report struct {
 }
 
 // Marked returns the report for an offset that has been saved. The id is zero if Kafka has none.
-func (r Report) Marked(offset int64, topicID [16]byte) Report {
-	if r.Position = &offset; topicID != [16]byte{} {
+func (r Report) Marked(offset, assigned int64, topicID [16]byte) Report {
+	if r.Position, r.Assigned = &offset, assigned; topicID != [16]byte{} {
 		r.TopicID = hex.EncodeToString(topicID[:])
 	}
 	return r

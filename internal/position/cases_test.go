@@ -41,6 +41,7 @@ func TestCases_HoldAsInTheOtherLibraries(t *testing.T) {
 		Starts []struct {
 			Name, Mark         string
 			Offset, Row, Start *int64
+			Since, Assigned    int64
 			LogStart           int64 `json:"log_start"`
 			LogEnd             int64 `json:"log_end"`
 			RowAfter           int64 `json:"row_after"`
@@ -65,7 +66,9 @@ func TestCases_HoldAsInTheOtherLibraries(t *testing.T) {
 		}
 	}
 	for _, c := range cases.Starts {
-		start, row := position.Start(position.Facts{Offset: orNone(c.Offset), Row: orNone(c.Row), Mark: marks[c.Mark], LogStart: c.LogStart, LogEnd: c.LogEnd})
+		start, row := position.Start(position.Facts{
+			Offset: orNone(c.Offset), Row: orNone(c.Row), Mark: marks[c.Mark], LogStart: c.LogStart, LogEnd: c.LogEnd, Since: c.Since, Assigned: c.Assigned,
+		})
 		if gap := row < c.LogStart; row != c.RowAfter || gap != c.Gap || !gap && start != *c.Start {
 			t.Errorf("%s: start %d with the row at %d", c.Name, start, row)
 		}

@@ -18,6 +18,13 @@ const (
 // Row names a partition's row in inbox_watermarks. A recreated topic has another id, and so starts afresh.
 type Row struct{ Stream, Key string }
 
+// SinceRow holds the time at which this database began to keep the group's positions. No topic has such a name.
+var SinceRow = Row{streamPrefix + "*", "since"}
+
+// Missed reports whether a missing row means that the database has not seen a partition's events: it kept positions when the
+// partition was assigned, and would have got that row. Otherwise its tables are new, or were emptied. Both are Unix milliseconds, or 0.
+func Missed(since, assigned int64) bool { return since > 0 && assigned > since }
+
 // RowOf takes a zero id if Kafka has no topic ids.
 func RowOf(topic string, topicID [16]byte, partition int32) Row {
 	stream, key := streamPrefix+topic, strconv.Itoa(int(partition))
@@ -45,13 +52,14 @@ type Facts struct {
 	Offset, Row      int64 // Either can be None.
 	Mark             Mark
 	LogStart, LogEnd int64
+	Since, Assigned  int64 // These come from SinceRow and from the mark.
 }
 
 // Start returns where to read from, and the value to which the row must first be raised. If that is below LogStart,
 // unread records are gone, and nothing may be read. A start beyond LogEnd means that the log was truncated.
 func Start(f Facts) (start, row int64) {
 	offset, row := f.Offset, f.Row
-	if f.Mark == Stale {
+	if f.Mark == Stale || f.Mark == Saved && row == None && Missed(f.Since, f.Assigned) {
 		offset = None
 	}
 	if offset <= f.LogEnd && (f.Mark == Unmarked || row == None) {

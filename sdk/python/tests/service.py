@@ -107,7 +107,7 @@ class Shop:
         """Returns the positions above 0."""
         with self.db.observer.connect() as connection:
             rows = connection.execute(text("SELECT record_key, version FROM inbox_watermarks WHERE version > 0"))
-            return {int(key.rpartition(":")[2]): version for key, version in rows}
+            return {int(key.rpartition(":")[2]): version for key, version in rows if key != "since"}
 
     def move_offset(self, partition, offset):
         """Does what Kafka's own tool does."""

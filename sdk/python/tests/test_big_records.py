@@ -12,6 +12,8 @@ from conftest import once_on, until, wide
 from service import warnings
 from shop import record
 
+from postrider._fetcher import Fetcher
+
 
 def send_packed(shop, codec, value):
     settings = {"compression.type": codec, "message.max.bytes": 100_000_000, "enable.idempotence": True}
@@ -88,3 +90,32 @@ def test_after_a_death_the_event_is_named_before_its_handler_runs(shop, caplog):
     partition, event = warnings(caplog)
     assert f"{shop.name}[0] did not hand it over, so the offsets 0 to 2" in partition
     assert event.startswith(f"event deadly at {shop.name}[0]@1 runs next")
+
+
+@wide
+@once_on("postgres")
+@pytest.mark.parametrize("failure", [SystemError, RuntimeError])
+def test_a_record_that_the_client_takes_but_does_not_return_is_not_passed(shop, monkeypatch, failure):
+    """The client does so when it runs out of memory, and when one of the service's callbacks raises."""
+
+    def failing(self, timeout):
+        message = poll(self, timeout)
+        if message is not None and (message.partition(), message.offset()) == (0, 1):
+            raise failure
+        return message
+
+    poll = Fetcher.poll
+    monkeypatch.setattr(Fetcher, "poll", failing)
+    shop.send(0, "before")
+    with shop.consuming() as consumer:
+        until(lambda: shop.offsets() == {0: 1})
+        shop.send(0, "taken", "after")
+        named = f"cannot fetch {shop.name}[0]@1" if failure is SystemError else "RuntimeError"
+        until(lambda: named in (consumer.status().error or ""))
+        if failure is SystemError:
+            shop.send(1, "other")
+            shop.await_effects("other")
+    monkeypatch.undo()
+    with shop.consuming():
+        shop.await_effects("after")
+    assert [name for name in shop.entered if name != "other"] == ["before", "taken", "after"]

@@ -32,7 +32,8 @@ def test_the_rules_are_those_of_the_other_libraries():
         assert mark_of(fields_of(case["metadata"]), case["offset"], case["topic_id"]) == MARKS[case["mark"]], case
     for case in CASES["starts"]:
         offset, row = (NONE if case[name] is None else case[name] for name in ("offset", "row"))
-        start, row = start_of(Facts(offset, MARKS[case["mark"]], case["log_start"], case["log_end"]), row)
+        facts = Facts(offset, MARKS[case["mark"]], case["log_start"], case["log_end"], assigned=case.get("assigned", 0))
+        start, row = start_of(facts, row, case.get("since", 0))
         assert (start if row >= case["log_start"] else None, row) == (case["start"], case["row_after"]), case
 
 
@@ -46,12 +47,12 @@ def test_metadata_that_is_too_long_loses_the_mark_last():
         def commit(self, offsets, **_):
             sent.extend(offsets)
 
-    sent, offsets, owned = [], Offsets("g"), [Owned(("t", 0), has_row=True, saved=7)]
+    sent, offsets, owned = [], Offsets("g"), [Owned(("t", 0), has_row=True, saved=7, assigned=5)]
     for _ in range(3):
         offsets.commit(Client(), owned, [])
         offsets.on_commit(KafkaError(KafkaError.OFFSET_METADATA_TOO_LARGE), sent[-1:])
-    assert [len(fields_of(p.metadata or "")) for p in sent] == [3, 1, 0]
-    assert fields_of(sent[1].metadata) == {"position": 7}
+    assert [len(fields_of(p.metadata or "")) for p in sent] == [4, 2, 0]
+    assert fields_of(sent[1].metadata) == {"position": 7, "assigned": 5}
 
 
 @on()
@@ -60,14 +61,14 @@ def test_a_round_inserts_and_raises_rows_but_not_past_a_restore(db):
 
     def run(engine):
         inbox = inbox_of(engine)
-        assert inbox.save_positions(dict.fromkeys(rows, (NONE, 3)), {}).missing == set(rows)
-        saved = inbox.save_positions(dict.fromkeys(rows, (3, 1 << 40)) | {rows[0]: (4, 9), rows[1]: (1, 2)}, {})
+        assert inbox.save_positions(dict.fromkeys(rows, (NONE, 3)), {}, {}).missing == set(rows)
+        saved = inbox.save_positions(dict.fromkeys(rows, (3, 1 << 40)) | {rows[0]: (4, 9), rows[1]: (1, 2)}, {}, {})
         assert (list(map(saved.rows.get, rows)), saved.missing) == ([3, 3, *[1 << 40] * 248], set())
         with engine.connect() as connection:  # The service gets its connection back with transactions.
             connection.execute(text("DELETE FROM inbox_watermarks"))
 
     db.create().run(run, pool_size=1)
-    assert db.count("inbox_watermarks") == 250
+    assert db.count("inbox_watermarks") == 251  # One says since when.
 
 
 @wide
@@ -77,10 +78,10 @@ def test_a_member_that_freezes_in_a_round_holds_no_lock(db):
         @event.listens_for(engine, "after_cursor_execute")
         def look(_, __, statement, *___):
             if statement.startswith("UPDATE"):
-                seen.extend(db.column("SELECT version FROM inbox_watermarks FOR UPDATE NOWAIT"))
+                seen.extend(db.column("SELECT version FROM inbox_watermarks WHERE version < 9 FOR UPDATE NOWAIT"))
 
         for rise in ((NONE, 1), (1, 2)):
-            inbox_of(engine).save_positions({("position t", "0"): rise}, {})
+            inbox_of(engine).save_positions({("position t", "0"): rise}, {}, {})
 
     seen = []
     db.create().run(run)

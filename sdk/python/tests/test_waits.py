@@ -174,3 +174,22 @@ def test_a_token_service_that_is_down_does_not_fail_the_start(closed_port, tmp_p
         until(lambda: consumer.status().error == "cannot get a token for Kafka: oauth_cb raised ConnectionError")
         is_back.set()
         until(asked_again.is_set, "another try")
+
+
+@wide
+@once_on("postgres")
+def test_partitions_start_after_short_outages_of_kafka(shop, kafka_proxy):
+    with shop.consuming(kafka_proxy.kafka):
+        for n in range(6):
+            shop.send(n % 3, f"before-{n}")
+            shop.await_effects(f"before-{n}")
+            kafka_proxy.cut()
+            time.sleep(0.4)
+            kafka_proxy.is_down = False
+            with shop.consuming():
+                until(lambda: shop.members() == 2, "the second member")
+                shop.send(n % 3, f"during-{n}")
+                shop.await_effects(f"during-{n}")
+        for partition in range(3):
+            shop.send(partition, f"after-{partition}")
+        shop.await_effects("after-0", "after-1", "after-2")

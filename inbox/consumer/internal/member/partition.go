@@ -71,7 +71,7 @@ func newPartition(m *Member, at TopicPartition) *Partition {
 		queue: keyqueue.New(m.KeylessUnordered), committed: -1, epoch: -1, closed: make(chan struct{}), idle: make(chan struct{}),
 	}
 	if m.Positions != nil && m.IsSource(at.Topic) {
-		p.standing = &standing{held: true, fetched: position.None, saved: position.None, row: position.None, needs: position.None}
+		p.standing = &standing{held: true, fetched: position.None, saved: position.None, row: position.None, needs: position.None, got: time.Now()}
 	}
 	// Only a dead-letter topic with a name of its own is worth a commit, so that tools find it.
 	if at.Partition != 0 || m.DeadLetterTopic == "" || m.DeadLetterTopic == m.Group+".dead" {

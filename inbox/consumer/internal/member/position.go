@@ -3,6 +3,7 @@ package member
 import (
 	"cmp"
 	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -18,16 +19,18 @@ import (
 // offset, and otherwise the records are dropped.
 type standing struct {
 	name position.Row // It is zero until the offset and the topic's id are known.
+	got  time.Time    // When it was assigned to this member.
 
 	held    bool  // No handler may run until the partition has started.
 	started bool  // It has started at least once.
 	fetched int64 // Where the client began, or None.
 
-	saved int64         // The offset that may be committed. Before the first start, it is the one that Kafka has.
-	mark  position.Mark // The mark that goes with it.
-	row   int64         // The row as it was last read.
-	needs int64         // What the row of a held partition must first be raised to, or None.
-	log   *bounds       // The bounds that the next round must compare with the row, if any.
+	saved    int64         // The offset that may be committed. Before the first start, it is the one that Kafka has.
+	mark     position.Mark // The mark that goes with it.
+	assigned int64         // The time in that mark.
+	row      int64         // The row as it was last read.
+	needs    int64         // What the row of a held partition must first be raised to, or None.
+	log      *bounds       // The bounds that the next round must compare with the row, if any.
 }
 
 // anyBounds stand for those that are not known. A fetch then shows whether the offset exists.
@@ -46,20 +49,22 @@ type origin struct {
 func (o origin) complete() bool { return o.hasID && (o.offset >= 0 || o.log != nil) }
 
 // markAt never takes an offset for an operator's without having seen its metadata.
-func (o origin) markAt(at TopicPartition) position.Mark {
+func (o origin) markAt(at TopicPartition) (mark position.Mark, assigned int64) {
 	if o.latest {
-		return position.Unmarked
+		return position.Unmarked, 0
 	}
 	for _, g := range cmp.Or(o.answer, &kmsg.OffsetFetchResponse{}).Groups {
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
 				if p.Partition == at.Partition && (t.Topic == at.Topic || t.Topic == "" && t.TopicID == o.topicID) {
-					return offsetmeta.MarkOf(*cmp.Or(p.Metadata, new(string)), o.offset, o.topicID)
+					metadata := *cmp.Or(p.Metadata, new(string))
+					report, _ := offsetmeta.Decode(metadata)
+					return offsetmeta.MarkOf(metadata, o.offset, o.topicID), report.Assigned
 				}
 			}
 		}
 	}
-	return position.Saved
+	return position.Saved, 0
 }
 
 // learn asks Kafka for what the assignment could not find out.
@@ -89,7 +94,8 @@ func (p *Partition) track(o origin) {
 	defer p.mu.Unlock()
 	s := p.standing
 	p.topicID, s.name, s.log = o.topicID, position.RowOf(p.At.Topic, o.topicID, p.At.Partition), o.log
-	if s.saved, s.mark = o.offset, o.markAt(p.At); o.offset < 0 || s.mark == position.Stale {
+	s.mark, s.assigned = o.markAt(p.At)
+	if s.saved = o.offset; o.offset < 0 || s.mark == position.Stale {
 		s.saved, s.mark = position.None, position.Saved
 	}
 }
@@ -140,7 +146,7 @@ func (p *Partition) claim() (claim, bool) {
 }
 
 // settle takes the row as it stands after a claim, and reports whether the partition needs a further write.
-func (p *Partition) settle(c claim, row int64) (again bool) {
+func (p *Partition) settle(c claim, row, since int64) (again bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.standing
@@ -154,7 +160,7 @@ func (p *Partition) settle(c claim, row int64) (again bool) {
 	}
 	switch s.row = row; {
 	case s.held:
-	case row == position.None: // The tables were emptied.
+	case row == position.None && !position.Missed(since, s.assigned): // The tables were emptied.
 		return true
 	case row < max(c.From, c.To):
 		p.hold()
@@ -164,17 +170,17 @@ func (p *Partition) settle(c claim, row int64) (again bool) {
 		}
 		return false
 	}
-	return !p.closing && (c.log != s.log || p.start())
+	return !p.closing && (c.log != s.log || p.start(since))
 }
 
 // start decides where a held partition is read from, and reports whether its row must first be raised. p.mu is held.
-func (p *Partition) start() (again bool) {
+func (p *Partition) start(since int64) (again bool) {
 	s := p.standing
 	b := *cmp.Or(s.log, &anyBounds)
 	if !s.started && s.row != position.None && s.needs == position.None { // Its earlier owner need not have committed.
 		p.inherited.Store(b.end)
 	}
-	start, row := position.Start(position.Facts{Offset: s.saved, Mark: s.mark, Row: s.row, LogStart: b.start, LogEnd: b.end})
+	start, row := position.Start(position.Facts{Offset: s.saved, Mark: s.mark, Row: s.row, LogStart: b.start, LogEnd: b.end, Since: since, Assigned: s.assigned})
 	switch {
 	case start > b.end:
 		p.lose(start, b)
@@ -201,6 +207,7 @@ func (p *Partition) start() (again bool) {
 		p.m.Applier.Restarted(p.At.Topic)
 	}
 	s.held, s.started, s.saved, s.mark, s.log = false, true, start, position.Saved, nil
+	s.assigned = s.got.UnixMilli()
 	p.m.hasStarted.Store(true)
 	p.limitBuffer()
 	p.startWorkers()

@@ -114,7 +114,7 @@ func (p *Partition) metadata(offset int64, reports bool) string {
 		r = p.report
 	}
 	if s := p.standing; s != nil && s.mark == position.Saved && !p.m.marksRefused.Load() {
-		r = r.Marked(offset, cmp.Or(p.newTopicID, p.topicID))
+		r = r.Marked(offset, s.assigned, cmp.Or(p.newTopicID, p.topicID))
 	} else if !reports {
 		return offsetmeta.Plain(r.DeadLetterTopic)
 	}

@@ -95,6 +95,10 @@ func (m *Member) pass(ctx context.Context, db position.Database, parts []*Partit
 		return nil, err
 	}
 	rows, err := m.Positions.Read(ctx, db)
+	since, known := rows[position.SinceRow]
+	if err == nil && !known {
+		err = m.Positions.Insert(ctx, db, map[position.Row]int64{position.SinceRow: time.Now().UnixMilli()})
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +108,7 @@ func (m *Member) pass(ctx context.Context, db position.Database, parts []*Partit
 		if !found {
 			row = position.None
 		}
-		if claimed && p.settle(c, row) {
+		if claimed && p.settle(c, row, since) {
 			again = append(again, p)
 		}
 	}

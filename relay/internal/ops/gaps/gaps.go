@@ -42,7 +42,7 @@ func (g Group) Find(ctx context.Context) (found []Gap, unseen []string, err erro
 	if err != nil && !db.NoTable(err) {
 		return nil, nil, fmt.Errorf("read inbox_watermarks: %w", err)
 	}
-	if len(rows) == 0 {
+	if delete(rows, position.SinceRow); len(rows) == 0 {
 		return nil, nil, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "group " + g.Table.Group, Reason: "has no positions in this database",
 			Fix: "set database.url to the consumer's database\nif the consumer has not run since its upgrade, start it first"}
 	}

@@ -102,6 +102,24 @@ var episodes = map[string]func(*history){
 		}
 		h.pause()
 	},
+	"a new partition that a member with another database reads first": func(h *history) {
+		h.halt()
+		h.addPartition()
+		stray := h.launch(h.otherDatabase())
+		defer func() { stray.stop(); <-stray.done }()
+		h.write(h.plain, "a")
+		h.write(h.plain, "b")
+		time.Sleep(5 * time.Second)
+	},
+	"a backup that is older than a partition": func(h *history) {
+		h.backUp()
+		h.addPartition()
+		h.write(h.plain, "c")
+		h.write(h.plain, "d")
+		h.catchUp()
+		[]func(){h.halt, func() {}}[h.number(2)]()
+		h.restore()
+	},
 	"a zombie": func(h *history) {
 		h.backUp()
 		h.traffic()
@@ -229,6 +247,14 @@ var episodes = map[string]func(*history){
 		h.traffic()
 		h.setOffsets(old)
 	},
+}
+
+func (h *history) addPartition() {
+	time.Sleep(time.Second)
+	h.partitions++
+	_, err := h.admin.UpdatePartitions(context.Background(), int(h.partitions), topic)
+	require.NoError(h.t, err)
+	h.connect()
 }
 
 // outage replaces the database with its backup, while events keep coming.

@@ -80,7 +80,7 @@ func TestPositions_AreSavedWithAutocommitOff(t *testing.T) {
 	t.Cleanup(func() { _ = db.Close() })
 	w.start(func(o *consumer.Options) { o.DB = db })
 	w.consumeTo(0, 3)
-	require.Equal(t, 3, w.count("SELECT version FROM inbox_watermarks"))
+	require.Equal(t, 3, w.count("SELECT version FROM inbox_watermarks WHERE record_key <> 'since'"))
 }
 
 // A restart that forgot them would retry the event for ever in a database that keeps dropping its connections.

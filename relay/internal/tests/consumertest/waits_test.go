@@ -19,7 +19,7 @@ import (
 	"github.com/postrider/postrider/internal/offsetmeta"
 )
 
-const onlyAMark = `^postrider waiting={"position":\d+,"topic_id":"[0-9a-f]{32}","dead_letter_topic":"g.dead"}$`
+const onlyAMark = `^postrider waiting={"position":\d+,"assigned":\d+,"topic_id":"[0-9a-f]{32}","dead_letter_topic":"g.dead"}$`
 
 func (w *world) metadata(partition int32) string {
 	offsets, _ := w.admin.FetchOffsets(w.t.Context(), w.group)

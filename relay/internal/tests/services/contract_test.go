@@ -65,6 +65,7 @@ var contract = []struct {
 	{name: "RestoredDatabaseCatchesUp", run: restoredDatabase, short: true},
 	{name: "EffectsLostInAnOutageAreAppliedAgain", run: lossyOutage},
 	{name: "StrayMemberCostsOnlyADelay", run: strayMember, short: true},
+	{name: "NewPartitionSurvivesAStrayMemberAndARestore", run: newPartition, short: true},
 	{name: "GapStopsUntilItIsAccepted", run: gap, short: true},
 	{name: "ExpiredMarkersAndEmptiedTablesCauseNoStopOrRepeat", run: quietLife},
 	{name: "KafkasToolRewindsAndSkips", run: resetWithKafkasTool},

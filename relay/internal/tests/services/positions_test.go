@@ -100,16 +100,53 @@ func lossyOutage(w *world) {
 	w.settle()
 }
 
+func (w *world) otherDatabase() *world {
+	other := newWorld(w.t, w.language, w.dialect)
+	other.createDatabase()
+	other.postrider("schema", "apply")
+	other.execFile("testdata/ledger-" + w.dialect + ".sql")
+	return other
+}
+
+// The database has no position for the new partition, just as after its tables were emptied.
+func newPartition(w *world) {
+	w.setUp()
+	replica := w.start(current)
+	w.load(8)
+	w.settle()
+	restore := w.backUp()
+	replica.end(syscall.SIGTERM)
+	_, err := w.admin.UpdatePartitions(w.t.Context(), partitions+1, w.name)
+	require.NoError(w.t, err)
+	client := kafkatest.Client(w.t, w.brokers, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	for range 3 {
+		e := w.event("OrderCreated", "newcomer")
+		r := w.record(e)
+		r.Partition = partitions
+		require.NoError(w.t, client.ProduceSync(w.t.Context(), r).FirstErr())
+		w.expect(e)
+	}
+	stray := w.start(current, "DATABASE_URL="+w.otherDatabase().serviceURL())
+	w.drain()
+	stray.end(syscall.SIGTERM)
+	replica = w.start(current)
+	w.catchUp()
+
+	restore()
+	w.catchUp()
+	replica.end(syscall.SIGTERM)
+	restore()
+	w.start(current)
+	w.catchUp()
+}
+
 func strayMember(w *world) {
 	w.setUp()
 	w.start(current)
 	w.load(8)
 	w.settle()
 
-	laptop := newWorld(w.t, w.language, w.dialect)
-	laptop.createDatabase()
-	laptop.postrider("schema", "apply")
-	laptop.execFile("testdata/ledger-" + w.dialect + ".sql")
+	laptop := w.otherDatabase()
 	stray := w.start(current, "DATABASE_URL="+laptop.serviceURL())
 	w.await("the stray member to take events", func() bool {
 		w.load(partitions)

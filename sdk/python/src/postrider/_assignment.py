@@ -19,7 +19,7 @@ from ._fetcher import Fetcher, record_of
 from ._inbox import Round
 from ._lookups import Lookups
 from ._partition import Place
-from ._position import NONE, Facts, Row, row_of, start_of
+from ._position import NONE, Facts, Row, now_in_milliseconds, row_of, start_of
 from ._rounds import Rounds
 from ._status import Deleted
 from ._topics import Topics
@@ -46,6 +46,7 @@ class Owned:
     has_row: bool
     is_recreated: bool = False
     since: float = field(default_factory=time.monotonic)
+    assigned: int = field(default_factory=now_in_milliseconds)
     topic_id: str = ""
     next: int = NONE  # This is the first unread offset, once the partition has started.
     saved: int = NONE  # Only this may be committed.
@@ -70,7 +71,7 @@ class Assignment:
     ) -> None:
         self._group, self._fetcher, self._on_deleted = group, fetcher, on_deleted
         self._backlog, self._inbox = workers.backlog, workers.steps.inbox
-        self._lookups, self._rounds = Lookups(topics, group, self._on_recreated), Rounds(workers, group)
+        self._lookups, self._rounds = Lookups(topics, self._on_recreated), Rounds(workers, group)
         self._wanted: dict[Owned, int] = {}
         self._event_topics: set[str] = set()
         self.owned: dict[Place, Owned] = {}
@@ -159,9 +160,17 @@ class Assignment:
             return True
         record = record_of(message, place, self._group)
         record.is_contested = record.offset < owned.contested
-        owned.next, owned.problem = record.offset + 1, ""
         self._fetcher.add(record)
+        owned.next, owned.problem = record.offset + 1, ""
         return True
+
+    def stop_ahead(self, cause: str) -> bool:
+        """After an exception, the client can have passed a record that never reached the backlog."""
+        ahead = {place: at for place, at in self._fetcher.positions().items() if at > self.owned[place].next}
+        for place, position in ahead.items():
+            self._fetcher.stop(place)
+            self._pause_unreadable(self.owned[place], position - 1, cause)
+        return bool(ahead)
 
     def lags(self) -> dict[Place, int]:
         ends = {owned: max(owned.log_end, self._fetcher.log_end(place)) for place, owned in self.owned.items()}
@@ -182,7 +191,8 @@ class Assignment:
                 owned.saved = offset  # A replay partition in which nothing happens needs no offset.
         if self._inbox.keeps_positions:
             rises = {owned.row: (owned.stored, offset) for owned, offset in self._wanted.items()}
-            self._rounds.begin(rises, {owned.row: owned.facts for owned in self.owned.values() if owned.facts})
+            starts = {owned.row: owned.facts for owned in self.owned.values() if owned.facts}
+            self._rounds.begin(rises, starts, {owned.row: owned.assigned for owned in self._wanted})
         else:
             self._rounds.began = time.monotonic()
 
@@ -292,15 +302,18 @@ class Assignment:
         owned.next = max(owned.next, self._fetcher.positions()[owned.place])
         self._fetcher.stop(owned.place)
         if error.code() in _UNREADABLE:
-            owned.ask_at, owned.log_at = time.monotonic() + _REPEAT, 0
-            owned.problem = (
-                "cannot fetch {}[{}]@{}, so that partition waits: {}; to skip the record, stop the group and move its "
-                "offset past that batch with kafka-consumer-groups.sh --reset-offsets"
-            ).format(*owned.place, max(offset, owned.next), error.str())
+            self._pause_unreadable(owned, max(offset, owned.next), error.str())
         elif truncated := re.search(r"truncation.* end offset is (\d+)", error.str()):
             self._on_truncated(owned, int(truncated[1]))
         else:
             owned.ask_at = time.monotonic() + 0.1
+
+    def _pause_unreadable(self, owned: Owned, offset: int, cause: str) -> None:
+        owned.ask_at, owned.log_at = time.monotonic() + _REPEAT, 0
+        owned.problem = (
+            "cannot fetch {}[{}]@{}, so that partition waits: {}; to skip the record, stop the group and move its "
+            "offset past that batch with kafka-consumer-groups.sh --reset-offsets"
+        ).format(*owned.place, offset, cause)
 
     def _on_truncated(self, owned: Owned, offset: int) -> None:
         log.warning("Kafka has truncated %s[%d], so it is read again from offset %d", *owned.place, offset)

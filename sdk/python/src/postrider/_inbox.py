@@ -80,14 +80,15 @@ class Inbox:
         with self._connect() as connection, _independent_of_event():
             check_tables(connection, positions=self.keeps_positions)
 
-    def save_positions(self, rises: Rises, starts: Mapping[Row, Facts]) -> Round:
+    def save_positions(self, rises: Rises, starts: Mapping[Row, Facts], assigned: Mapping[Row, int]) -> Round:
         with self._connect() as connection, _independent_of_event():
             outages = self._outages
             if after_outage := outages != self.settled_outages:  # A read-only database would answer the SELECT.
                 check_tables(connection, positions=True)
                 connection.rollback()
             with autocommit(connection):
-                rows, missing = PositionTable(connection, self._group).round(rises, starts, may_rise=not after_outage)
+                table = PositionTable(connection, self._group)
+                rows, missing = table.round(rises, starts, assigned, may_rise=not after_outage)
             return Round(rows, missing, starts, outages)
 
     def count_parked_keys(self, topics: Sequence[str]) -> dict[str, int]:

@@ -8,7 +8,7 @@ from concurrent.futures import Future, wait
 from functools import partial
 from typing import Any
 
-from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, TopicCollection, TopicPartition
+from confluent_kafka import KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 
 from ._position import NONE, Facts, fields_of, mark_of
@@ -25,8 +25,8 @@ Receivers = Mapping[int, Callable[[Facts], None]]
 class Lookups:
     """A question that fails gets no answer, so the caller repeats it."""
 
-    def __init__(self, topics: Topics, group: str, on_recreated: Callable[[str], None]) -> None:
-        self._topics, self._group, self._on_recreated = topics, group, on_recreated
+    def __init__(self, topics: Topics, on_recreated: Callable[[str], None]) -> None:
+        self._topics, self._on_recreated = topics, on_recreated
         self._pending: list[tuple[list[Future[Any]], Callable[[], None]]] = []
         self._ids: dict[str, str] = {}
         self._checks: dict[str, tuple[Future[Any], float]] = {}
@@ -37,9 +37,8 @@ class Lookups:
         return bool(self._pending)
 
     def ask(self, topic: str, receivers: Receivers) -> None:
-        asked = [ConsumerGroupTopicPartitions(self._group, [TopicPartition(topic, n) for n in receivers])]
         described = self._describe(topic)
-        committed = self._topics.admin.list_consumer_group_offsets(asked, request_timeout=_TIMEOUT)[self._group]
+        committed = self._topics.committed([TopicPartition(topic, n) for n in receivers], _TIMEOUT)
         self._pending.append(([described, committed], partial(self._ask_leaders, described, committed, receivers)))
 
     def check_ids(self, topics: Collection[str], *, for_record: bool) -> None:
@@ -83,7 +82,7 @@ class Lookups:
         self._note_id(described)
         topic, by_leader = described.result(), defaultdict(list)
         leaders = {p.id: p.leader.id for p in topic.partitions if p.leader and p.leader.id >= 0}
-        for p in committed.result().topic_partitions:
+        for p in committed.result():
             if p.error or p.partition not in leaders:
                 self.error = p.error.str() if p.error else "it has no leader"
             else:
@@ -110,4 +109,5 @@ def _answer(
     offset, epoch = max(p.offset, NONE), -1 if p.leader_epoch is None else p.leader_epoch
     mark, bounds = mark_of(fields, offset, topic_id), (start.result().offset, end.result().offset)
     if min(bounds) >= 0:
-        receiver(Facts(offset, mark, *bounds, topic_id, epoch, abandoned=fields.get("owned") is True))
+        assigned = fields["assigned"] if type(fields.get("assigned")) is int else 0
+        receiver(Facts(offset, mark, *bounds, topic_id, epoch, fields.get("owned") is True, assigned))

@@ -62,7 +62,7 @@ class Member:
             clients.callback(self._leave)
             fetching = fetcher_settings(kafka, group) | on_error
             self._fetcher = clients.enter_context(closing(Fetcher(fetching, self._backlog)))
-            self.monitor = clients.enter_context(closing(TopicMonitor(kafka, group, stopping)))
+            self.monitor = clients.enter_context(closing(TopicMonitor(kafka, group, self._fetcher.committed, stopping)))
             self._copies = clients.enter_context(closing(Copies(kafka, group, workers, self.monitor)))
             self._clients = clients.pop_all()
         self._max_poll_interval = int(settings.get("max.poll.interval.ms", 300_000)) / 1000
@@ -100,7 +100,14 @@ class Member:
             self.lags = self._assignment.lags() if self._workers.steps.metrics.enabled else {}
         next_due = self._copies.serve()
         self._fetcher.resume_drained()
-        timeout = min(max(next_due, 0.002), 0.01 if self._assignment.expects_answer else 0.1)
+        try:
+            self._fetch(min(max(next_due, 0.002), 0.01 if self._assignment.expects_answer else 0.1))
+        except Exception as error:
+            stopped = self._assignment.stop_ahead(type(error).__name__)
+            if not stopped or not isinstance(error, MemoryError | SystemError):  # The client wraps the former.
+                raise
+
+    def _fetch(self, timeout: float) -> None:
         for n in range(200):
             if (message := self._fetcher.poll(0 if n else timeout)) is None:
                 break

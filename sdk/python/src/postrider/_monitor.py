@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient
 from ._errors import ConsumerError, reason
 from ._replays import ReplayWatch
 from ._settings import admin_settings
-from ._topics import Topics
+from ._topics import Committed, Topics
 from ._workers import Workers
 
 log = logging.getLogger("postrider")
@@ -60,10 +60,12 @@ class DatabaseMonitor:
 class TopicMonitor:
     """Creates the group's topics again if they go missing, and watches its replays."""
 
-    def __init__(self, kafka: Mapping[str, Any], group: str, stopping: threading.Event) -> None:
+    def __init__(self, kafka: Mapping[str, Any], group: str, committed: Committed, stopping: threading.Event) -> None:
         self._group, self._is_closed = group, False
         self._creates: Sequence[str] = ()
-        self.topics = Topics(AdminClient(admin_settings(kafka)), lambda: self._is_closed or stopping.is_set())
+        self.topics = Topics(
+            AdminClient(admin_settings(kafka)), committed, lambda: self._is_closed or stopping.is_set()
+        )
         self._thread = threading.Thread(target=self._run, name=f"topics-{group}", daemon=True)
         self._recheck = False
         self.replays = ReplayWatch()

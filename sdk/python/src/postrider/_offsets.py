@@ -64,7 +64,7 @@ class Offsets:
         for each in owned:
             if each.saved == NONE:
                 continue
-            mark: dict[str, Any] = {"position": each.saved} if each.has_row else {}
+            mark: dict[str, Any] = {"position": each.saved, "assigned": each.assigned} if each.has_row else {}
             mark |= {"topic_id": each.topic_id} if each.has_row and each.topic_id else {}
             # Whoever finds "owned" knows that this member did not hand the partition over.
             fields = mark | {"dead_letter_topic": f"{self._group}.dead"} | ({} if final else {"owned": True})

@@ -4,6 +4,7 @@ The row has the offset before which this database has finished everything. Kafka
 """
 
 import json
+import time
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Literal
@@ -14,6 +15,8 @@ METADATA_PREFIX = "postrider waiting="
 Row = tuple[str, str]  # These are its stream and its key.
 # A member has "saved" the offset in its database, which need not be this one. A "stale" one is of an earlier topic.
 Mark = Literal["unmarked", "saved", "stale"]
+# It holds the time at which this database began to keep the group's positions. No topic has such a name.
+SINCE: Row = ("position *", "since")
 
 
 @dataclass(frozen=True)
@@ -27,6 +30,7 @@ class Facts:
     topic_id: str = ""  # It is in hex, and empty if Kafka has no ids.
     leader_epoch: int = -1
     abandoned: bool = False  # The offset's owner did not hand the partition over.
+    assigned: int = 0  # The offset's owner got the partition at this time.
 
 
 def row_of(topic: str, topic_id: str, partition: int) -> Row:
@@ -47,12 +51,22 @@ def mark_of(fields: dict[str, Any], offset: int, topic_id: str) -> Mark:
     return "stale" if topic_id and (fields.get("topic_id") or topic_id) != topic_id else "saved"
 
 
-def start_of(facts: Facts, row: int) -> tuple[int, int]:
+def now_in_milliseconds() -> int:
+    return time.time_ns() // 1_000_000
+
+
+def is_missed(since: int, assigned: int) -> bool:
+    """Tells a missing row that this database would have got from one of tables that are new, or were emptied."""
+    return 0 < since < assigned
+
+
+def start_of(facts: Facts, row: int, since: int = 0) -> tuple[int, int]:
     """Returns where to read from, and the value to which the row must first be raised.
 
     If that is below the log's start, unread records are gone. A start beyond its end means that it was truncated.
     """
-    offset = NONE if facts.mark == "stale" else facts.offset
+    missed = facts.mark == "saved" and row == NONE and is_missed(since, facts.assigned)
+    offset = NONE if facts.mark == "stale" or missed else facts.offset
     # Members without positions stop before the last transaction marker.
     if facts.mark == "unmarked" and 0 <= offset == facts.log_start - 1:
         offset += 1

@@ -7,7 +7,7 @@ from typing import Any
 from sqlalchemy import Connection, text
 
 from ._database import database_of
-from ._position import NONE, Facts, Row, start_of
+from ._position import NONE, SINCE, Facts, Row, is_missed, now_in_milliseconds, start_of
 
 # A row is raised to the second value if it has reached the first. One below that has been restored from a backup.
 Rises = Mapping[Row, tuple[int, int]]
@@ -25,18 +25,24 @@ class PositionTable:
         self._connection, self._group, self._database = connection, group, database_of(connection.dialect)
         self._mysql = self._database in ("mysql", "mariadb")
 
-    def round(self, rises: Rises, starts: Mapping[Row, Facts], *, may_rise: bool) -> tuple[dict[Row, int], set[Row]]:
-        """Returns the group's rows, and those that were missing."""
+    def round(
+        self, rises: Rises, starts: Mapping[Row, Facts], assigned: Mapping[Row, int], *, may_rise: bool
+    ) -> tuple[dict[Row, int], set[Row]]:
+        """Returns the group's rows, and those that were missing because the tables are new or were emptied."""
         if may_rise:
             self._raise(rises)
         rows = self._read()
-        needed = {row: start_of(facts, rows.get(row, NONE))[1] for row, facts in starts.items()}
+        since = rows.get(SINCE, 0)
+        needed = {row: start_of(facts, rows.get(row, NONE), since)[1] for row, facts in starts.items()}
         missing = {row: (NONE, to) for row, (_, to) in rises.items() if row not in rows}
+        restored = {row: (NONE, 0) for row in missing if is_missed(since, assigned.get(row, 0))}
         missing |= {row: (NONE, to) for row, to in needed.items() if row not in rows}
         low = {row: (rows[row], to) for row, to in needed.items() if rows.get(row, to) < to}
-        self._insert(missing)
+        self._insert(missing | restored | ({} if SINCE in rows else {SINCE: (NONE, now_in_milliseconds())}))
         self._raise(low)
-        return self._read() if missing or low else rows, set(missing)
+        rows = self._read() if missing or low else rows
+        rows.pop(SINCE, None)
+        return rows, missing.keys() - restored
 
     def _read(self) -> dict[Row, int]:
         found = self._connection.execute(_READ, {"group": self._group})

@@ -26,9 +26,9 @@ class Rounds:
         self.began = -math.inf
         self.error: str | None = None
 
-    def begin(self, rises: Rises, starts: Mapping[Row, Facts]) -> None:
+    def begin(self, rises: Rises, starts: Mapping[Row, Facts], assigned: Mapping[Row, int]) -> None:
         self.began = time.monotonic()
-        self.running = self._workers.start(partial(self._workers.steps.inbox.save_positions, rises, starts))
+        self.running = self._workers.start(partial(self._workers.steps.inbox.save_positions, rises, starts, assigned))
 
     def take(self) -> Round | None:
         """Returns the result of the round that has ended, or None if it has failed."""

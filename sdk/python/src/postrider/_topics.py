@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from typing import Any
 
-from confluent_kafka import ConsumerGroupTopicPartitions, KafkaError, KafkaException, TopicCollection, TopicPartition
+from confluent_kafka import KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec  # type: ignore[attr-defined]
 from confluent_kafka.cimpl import NewTopic
 
@@ -17,10 +17,12 @@ log = logging.getLogger("postrider")
 REPLICAS = 3
 IN_SYNC = 2
 
+Committed = Callable[[list[TopicPartition], float], Future[list[TopicPartition]]]
+
 
 class Topics:
-    def __init__(self, admin: AdminClient, is_stopping: Callable[[], bool]) -> None:
-        self.admin, self._is_stopping = admin, is_stopping
+    def __init__(self, admin: AdminClient, committed: Committed, is_stopping: Callable[[], bool]) -> None:
+        self.admin, self.committed, self._is_stopping = admin, committed, is_stopping
 
     def create(self, group: str, event_topics: Sequence[str]) -> list[str]:
         """Creates only what is missing, so that existing topics need no Create ACL. Returns what Kafka has refused."""
@@ -60,8 +62,7 @@ class Topics:
             described = self._await(admin.describe_topics(TopicCollection([name]), request_timeout=1)[name])
             partitions = [TopicPartition(name, p.id) for p in described.partitions]
             ends = admin.list_offsets({p: OffsetSpec.latest() for p in partitions}, request_timeout=1)  # type: ignore[no-untyped-call]
-            asked = [ConsumerGroupTopicPartitions(group, partitions)]
-            done = self._await(admin.list_consumer_group_offsets(asked, request_timeout=1)[group]).topic_partitions
+            done = self._await(self.committed(partitions, 1))
             return sum(self._await(end).offset for end in ends.values()), sum(max(p.offset, 0) for p in done)
         except (ConsumerError, KafkaException):
             return None

@@ -181,7 +181,8 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
             Snapshot snapshot = snapshots.get(partition);
             Delivery first = snapshot == null ? null : snapshot.oldest();
             String mark = track == null ? ""
-                    : Position.mark(properties.continueOnLoss() ? Position.NONE : offset, track.topicId);
+                    : Position.mark(properties.continueOnLoss() ? Position.NONE : offset, track.assigned,
+                            track.topicId);
             String fields = mark + (track == null || last ? "" : Position.owned());
             String metadata = switch (detail) {
                 case REPORT, NAMES -> first == null || last || detail == Detail.NAMES

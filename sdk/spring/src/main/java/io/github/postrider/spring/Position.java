@@ -7,11 +7,14 @@ final class Position {
     /** Stands for an offset or a row that does not exist. */
     static final long NONE = -1;
     static final String STREAM_PREFIX = "position ";
+    /** Holds the time at which this database began to keep the group's positions. No topic has such a name. */
+    static final Row SINCE = new Row(STREAM_PREFIX + "*", "since");
 
     private static final int MAX_STREAM = 255;
     // The service may have no JSON library. Quotes are escaped within strings, so only fields match.
     private static final Pattern REPORT = Pattern.compile("postrider waiting=\\{.*}\\x00?");
     private static final Pattern POSITION = field("position", "(\\d{1,18})");
+    private static final Pattern ASSIGNED = field("assigned", "(\\d{1,18})");
     private static final Pattern TOPIC_ID = field("topic_id", "\"(\\w+)\"");
     private static final Pattern OWNED = field("owned", "true");
 
@@ -50,8 +53,8 @@ final class Position {
 
     /** Where to read from, and what the row must first be. If the log starts after that, records are lost. */
     record Start(long offset, long row) {
-        static Start of(long committed, Mark mark, long row, long logStart, long logEnd) {
-            long offset = mark == Mark.STALE ? NONE : committed;
+        static Start of(long committed, Mark mark, long row, boolean missed, long logStart, long logEnd) {
+            long offset = mark == Mark.STALE || (mark == Mark.SAVED && row == NONE && missed) ? NONE : committed;
             long raised = offset <= logEnd && (mark == Mark.UNMARKED || row == NONE) ? Math.max(row, offset) : row;
             return raised == NONE ? new Start(Math.max(logStart, offset), logStart)
                     : new Start(Math.max(logStart, Math.min(offset, raised)), raised);
@@ -60,12 +63,23 @@ final class Position {
 
     private Position() {}
 
+    /** Tells a missing row that this database would have got from one of tables that are new, or were emptied. */
+    static boolean isMissed(long since, long assigned) {
+        return since > 0 && assigned > since;
+    }
+
+    /** Returns when an offset's owner got the partition, in Unix milliseconds, or 0. */
+    static long assigned(String metadata) {
+        var assigned = ASSIGNED.matcher(metadata);
+        return assigned.find() ? Long.parseLong(assigned.group(1)) : 0;
+    }
+
     /**
      * Returns the JSON fields that mark a saved offset, each followed by a comma. Without one, the id still helps,
      * because a commit can reach a topic that has just been recreated.
      */
-    static String mark(long saved, String topicId) {
-        return (saved == NONE ? "" : "\"position\":" + saved + ",")
+    static String mark(long saved, long assigned, String topicId) {
+        return (saved == NONE ? "" : "\"position\":" + saved + ",\"assigned\":" + assigned + ",")
                 + (topicId.isEmpty() ? "" : "\"topic_id\":\"" + topicId + "\",");
     }
 

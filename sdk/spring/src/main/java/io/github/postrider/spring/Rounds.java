@@ -59,10 +59,16 @@ final class Rounds implements AutoCloseable {
 
             var missing = new HashMap<Row, Long>();
             var moved = new HashMap<Row, Rise>();
-            rises.forEach((row, rise) -> missing.put(row, rise.to()));
+            long since = rows.getOrDefault(Position.SINCE, 0L);
+            missing.put(Position.SINCE, System.currentTimeMillis());
+            running.forEach((track, rise) -> {
+                if (rises.containsKey(track.name())) {
+                    missing.put(track.name(), Position.isMissed(since, track.assigned) ? 0 : rise.to());
+                }
+            });
             for (Track track : starting) {
                 long row = rows.getOrDefault(track.name(), Position.NONE);
-                long wanted = track.start(row).row();
+                long wanted = track.start(row, since).row();
                 missing.put(track.name(), wanted);
                 if (row != Position.NONE && wanted > row) {
                     moved.put(track.name(), new Rise(row, wanted));

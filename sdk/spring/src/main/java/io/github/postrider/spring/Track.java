@@ -30,6 +30,8 @@ final class Track {
     private static final Duration CONFIRMED_FOR = Duration.ofSeconds(2);
 
     final TopicPartition partition;
+    /** When this member got it, in Unix milliseconds. */
+    final long assigned;
     Stage stage = Stage.STARTING;
     /** When it reached its stage. */
     long since = System.nanoTime();
@@ -49,12 +51,14 @@ final class Track {
 
     Track(TopicPartition partition) {
         this.partition = partition;
+        assigned = System.currentTimeMillis();
         isFirst = true;
     }
 
     /** Reports of waits go on with the last saved offset until the new start has succeeded. */
     Track(Track held) {
         partition = held.partition;
+        assigned = held.assigned;
         saved = held.saved;
         topicId = held.topicId;
         gap = held.gap;
@@ -82,7 +86,13 @@ final class Track {
     }
 
     Start start(long value) {
-        return Start.of(committed(), mark(), value, log().start(), log().end());
+        return start(value, 0);
+    }
+
+    /** The time of the database's first position matters only if the row is missing. */
+    Start start(long value, long kept) {
+        long owned = committed() == NONE ? 0 : Position.assigned(log().committed().metadata());
+        return Start.of(committed(), mark(), value, Position.isMissed(kept, owned), log().start(), log().end());
     }
 
     void confirm(long value) {

@@ -31,16 +31,17 @@ class PositionCasesTest {
         assertThat(marks).allSatisfy(it ->
                 assertThat(Mark.of((String) it.get("metadata"), number(it, "offset"), topicId(it)))
                         .isEqualTo(MARKS.get(it.get("mark"))));
-        assertThat(Reports.plain("g.dead", Position.mark(7, topicId(marks.get(0)))))
-                .isEqualTo(marks.get(0).get("metadata"));
+        String first = (String) marks.get(0).get("metadata");
+        assertThat(Reports.plain("g.dead", Position.mark(7, Position.assigned(first), topicId(marks.get(0)))))
+                .isEqualTo(first);
     }
 
     @Test
     void partitionsStartAsTheCasesSay() throws IOException {
         assertThat(cases("starts")).isNotEmpty().allSatisfy(it -> {
             long logStart = number(it, "log_start");
-            Start start = Start.of(number(it, "offset"), MARKS.get(it.get("mark")), number(it, "row"), logStart,
-                    number(it, "log_end"));
+            Start start = Start.of(number(it, "offset"), MARKS.get(it.get("mark")), number(it, "row"),
+                    Position.isMissed(number(it, "since"), number(it, "assigned")), logStart, number(it, "log_end"));
             assertThat(start.row()).isEqualTo(number(it, "row_after"));
             assertThat(start.row() < logStart).isEqualTo(it.get("gap"));
             assertThat(start.row() < logStart ? Position.NONE : start.offset()).isEqualTo(number(it, "start"));

@@ -241,7 +241,7 @@ class PositionsTest extends OnKafka {
 
     /** A broker's limit cannot be changed while it runs, so a proxy of the client plays it. */
     @ParameterizedTest
-    @CsvSource({"200, dead_letter_topic", "100, position", "20, ''"})
+    @CsvSource({"200, dead_letter_topic", "120, position", "20, ''"})
     @Tag("wide")
     void markIsTheLastThingDroppedFromMetadataThatIsTooLong(int limit, String kept) throws Exception {
         send(0, "a");
