@@ -30,7 +30,8 @@ var mayImport = map[string][]string{
 	library + "/internal/owntopic":     {},
 	library + "/internal/jsonpath":     {},
 	library + "/internal/kafkatool":    {library + "/internal/shellquote"},
-	library + "/internal/offsetmeta":   {},
+	library + "/internal/offsetmeta":   {library + "/internal/position"},
+	library + "/internal/position":     {library + "/outbox"},
 	library + "/internal/parkedname":   {},
 	library + "/internal/diagnosis":    {},
 	library + "/internal/pgerror":      {},
@@ -47,12 +48,12 @@ var mayImport = map[string][]string{
 	library + "/inbox/inboxpgx":        {library + "/outbox", library + "/outbox/outboxpgx", library + "/inbox"},
 	library + "/inbox/consumer": {library + "/internal/shellquote", library + "/internal/cloudevents", library + "/outbox", library + "/inbox", library + "/internal/copytopic",
 		library + "/internal/jsonpath", library + "/internal/wrapper", library + "/internal/replaytime", library + "/internal/consumerlink", library + "/internal/eventtype",
-		library + "/internal/offsetmeta", library + "/internal/pgerror",
+		library + "/internal/offsetmeta", library + "/internal/pgerror", library + "/internal/position",
 		library + "/internal/failure", consumerPart + "health", consumerPart + "keyqueue", consumerPart + "member", consumerPart + "txn", consumerPart + "wait"},
 	consumerPart + "health":                  {},
 	consumerPart + "keyqueue":                {library + "/internal/offsetmeta"},
 	consumerPart + "wait":                    {},
-	consumerPart + "member":                  {consumerPart + "health", consumerPart + "keyqueue", consumerPart + "wait", library + "/internal/copytopic", library + "/internal/consumerlink", library + "/internal/kafkatool", library + "/internal/offsetmeta"},
+	consumerPart + "member":                  {consumerPart + "health", consumerPart + "keyqueue", consumerPart + "wait", library + "/internal/copytopic", library + "/internal/consumerlink", library + "/internal/kafkatool", library + "/internal/offsetmeta", library + "/internal/position", library + "/internal/shellquote"},
 	consumerPart + "txn":                     {consumerPart + "health", consumerPart + "wait", library + "/internal/consumerlink", library + "/internal/failure", library + "/outbox"},
 	library + "/internal/failure":            {library + "/inbox", library + "/internal/consumerlink", library + "/internal/pgerror", library + "/outbox"},
 	library + "/inbox/consumer/consumerpgx":  {library + "/inbox/consumer", library + "/internal/consumerlink", library + "/internal/failure", library + "/internal/pgurl", library + "/outbox"},
@@ -133,7 +134,7 @@ func mayBeImported(from, imp string) bool {
 // own versions of drivers: what it does not need it does not name.
 var thirdParty = map[string][]string{
 	consumerPart + "keyqueue":                {"github.com/twmb/franz-go"},
-	consumerPart + "member":                  {"github.com/twmb/franz-go"},
+	consumerPart + "member":                  {"github.com/twmb/franz-go", "github.com/klauspost/compress/zstd"}, // franz-go links it anyway.
 	library + "/internal/copytopic":          {"github.com/twmb/franz-go"},
 	library + "/internal/owntopic":           {"github.com/twmb/franz-go"},
 	library + "/internal/kafkatool":          {"github.com/twmb/franz-go"},

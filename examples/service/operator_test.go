@@ -58,7 +58,7 @@ func TestGuide_TakesOrdersUntilAnExpiredOffsetIsReset(t *testing.T) {
 	t.Parallel()
 	start, admin := groupAt(t, 1)
 	s := start()
-	s.await(consumerReadyz, http.StatusServiceUnavailable, "--reset-offsets")
+	s.await(consumerReadyz, http.StatusServiceUnavailable, "postrider inbox resume --group shop")
 	s.await("/postrider/consumer/metrics", http.StatusOK, `inbox_up{group="shop"} 0`)
 	s.order("o-1")
 	require.NotContains(t, s.logged(), "not a member of the group")

@@ -159,7 +159,7 @@ func TestOffsets_NameACustomDeadLetterTopicEvenIfTheyDoNotMove(t *testing.T) {
 
 func TestWait_IsNotReportedWhereThatWouldFailCommits(t *testing.T) {
 	t.Parallel()
-	for limit, left := range map[int]string{120: onlyAMark, 50: "^postrider dead-letter-topic=g.dead$"} {
+	for limit, left := range map[int]string{145: onlyAMark, 50: "^postrider dead-letter-topic=g.dead$"} {
 		w := small(t, 1)
 		w.cluster.ControlKey(kmsg.OffsetCommit.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 			w.cluster.KeepControl()

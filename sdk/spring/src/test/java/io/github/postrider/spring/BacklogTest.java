@@ -145,7 +145,7 @@ class BacklogTest {
         }
         assertThat(backlog.snapshots().values()).allMatch(snapshot -> snapshot.oldest().record.offset() == 0);
         pass(Duration.ofMinutes(1));
-        assertThat(Reports.metadata("group.dead", Position.mark(0, "f".repeat(32)),
+        assertThat(Reports.metadata("group.dead", Position.mark(0, 1799132400000L, "f".repeat(32)),
                 backlog.snapshots().get(new TopicPartition("events", 0))))
                 .contains("\"keys\":100", "retry-after").hasSizeLessThanOrEqualTo(Reports.METADATA_BYTES);
     }
