@@ -180,7 +180,7 @@ func TestConsumerWait_WhoseRecordExpiresLeadsToTheCommandThatAcceptsTheLoss(t *t
 
 	_, said, _ := r.run("inbox", "blocked", "--group", r.name)
 	require.Contains(t, said, "Kafka has deleted the records")
-	command := "postrider inbox resume --group " + r.name
+	command := " inbox resume --group " + r.name // doctor repeats its own flags before it.
 	require.Contains(t, r.finds("inbox.offset-lost", "--inbox"), command)
 	c = r.consumeWaiting("")
 	r.await("the consumer's stop", func() bool { return strings.Contains(fmt.Sprint(c.Ready()), "has stopped") })
