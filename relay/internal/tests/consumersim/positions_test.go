@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -164,7 +165,7 @@ var episodes = map[string]func(*history){
 		h.catchUp()
 		h.halt()
 		h.setOffsets(before)
-		_, release := h.holdRequests(kmsg.Fetch)
+		release := h.refuseFetches()
 		defer release()
 		h.up()
 		time.Sleep(4 * time.Second)
@@ -205,7 +206,7 @@ var episodes = map[string]func(*history){
 		h.acceptLoss(lost)
 	},
 	"unread records expire under a running member": func(h *history) {
-		_, release := h.holdRequests(kmsg.Fetch)
+		release := h.refuseFetches()
 		time.Sleep(time.Second) // The fetches that were waiting for records have ended.
 		lost := h.traffic()
 		h.expireRecords()
@@ -247,6 +248,20 @@ var episodes = map[string]func(*history){
 		h.traffic()
 		h.setOffsets(old)
 	},
+}
+
+// refuseFetches closes their connections, because the fake broker has a data race if it holds two requests of one.
+func (h *history) refuseFetches() (release func()) {
+	var released atomic.Bool
+	h.cluster.ControlKey(kmsg.Fetch.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		if released.Load() {
+			h.cluster.DropControl()
+			return nil, nil, false
+		}
+		h.cluster.KeepControl()
+		return nil, errRefused, true
+	})
+	return func() { released.Store(true) }
 }
 
 func (h *history) addPartition() {
