@@ -57,21 +57,22 @@ func TestEncode_LeavesATombstoneAsItIs(t *testing.T) {
 	}
 }
 
-type withPayload struct{ No string }
+type withPayload struct{ No, Password string }
 
 func (withPayload) OutboxEvent() outbox.Event {
 	return outbox.Event{ID: "e", AggregateType: "A", AggregateID: "a", Type: "T", Topic: "t", Key: []byte("k"),
-		Payload: []byte("own"), Headers: map[string]string{"content-type": "x"}, NotBefore: time.Unix(1, 0)}
+		Payload: []byte(`{"No":"1","Password":""}`), Headers: map[string]string{"content-type": "x"}, NotBefore: time.Unix(1, 0)}
 }
 
-func TestEncode_ReplacesOnlyThePayloadOfATypedValue(t *testing.T) {
+func TestEncode_RefusesToIgnoreAPayload(t *testing.T) {
 	t.Parallel()
-	value := withPayload{No: "1"}
-	for payload, body := range map[string]outbox.Typed{`{"No":"1"}`: value, "own": value.OutboxEvent()} {
-		want := value.OutboxEvent()
-		want.Payload = []byte(payload)
-		if e, err := outbox.Encode(body); err != nil || !reflect.DeepEqual(e, want) {
-			t.Errorf("got %+v, %v, want %+v", e, err, want)
+	leaking := withPayload{"1", "hush"}
+	if _, err := outbox.Encode(leaking); err == nil || !strings.Contains(err.Error(), "sets a Payload") {
+		t.Errorf("got %v", err)
+	}
+	for _, body := range []outbox.Typed{leaking.OutboxEvent(), withPayload{No: "1"}} {
+		if e, err := outbox.Encode(body); err != nil || !reflect.DeepEqual(e, leaking.OutboxEvent()) {
+			t.Errorf("got %+v, %v", e, err)
 		}
 	}
 }

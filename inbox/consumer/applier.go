@@ -43,8 +43,8 @@ type applier struct {
 	databaseDown atomic.Bool // That check has failed.
 }
 
-func newApplier(o *Options, standardInbox bool) *applier {
-	a := &applier{Options: o, parked: newParkedTable(o, standardInbox), positions: newPositions(o), backoff: o.Retry.backoff()}
+func newApplier(o *Options) *applier {
+	a := &applier{Options: o, parked: newParkedTable(o), positions: newPositions(o), backoff: o.Retry.backoff()}
 	a.pool = txn.NewPool(txn.Config{DB: o.DB, Dialect: o.Dialect, TxOptions: o.TxOptions, MaxConcurrency: o.MaxConcurrency,
 		StallAfter: max(o.SlowHandler, consumerlink.MinStall), Health: &a.health, Log: o.Logger})
 	return a

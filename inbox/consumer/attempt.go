@@ -55,6 +55,9 @@ func (a *applier) attempt(b batch, severalKeys bool) failure.Attempt {
 }
 
 func (t *attempt) run(ctx context.Context) error {
+	if err := t.findBareIDs(ctx, t.jobs); err != nil {
+		return err
+	}
 	if len(t.jobs) == 1 {
 		if err := t.jobs[0].partlyApplied; err != nil {
 			return err

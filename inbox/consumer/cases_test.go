@@ -57,7 +57,7 @@ func TestNamesAndLimits_AreThoseOfTheSharedCases(t *testing.T) {
 	j := o.read(nil, keyqueue.NewItem(&kgo.Record{}))
 	j.unapplied = true
 	var headers []string
-	for _, h := range newApplier(&o, true).newCopy(j, errors.New("failed"), 0).Record.Headers {
+	for _, h := range newApplier(&o).newCopy(j, errors.New("failed"), 0).Record.Headers {
 		headers = append(headers, h.Key)
 	}
 	if !slices.Equal(headers, cases.Headers) || cases.Replay["discard"] != HeaderReplayDiscard || cases.Replay["release"] != HeaderReplayRelease {

@@ -2,17 +2,23 @@ package consumer
 
 import (
 	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/internal/wrapper"
+	"github.com/postrider/postrider/outbox"
 )
 
-// unwrap replaces a structured CloudEvent with its data, and sets content-type and ce_id to match. It leaves another
+// unwrap replaces a structured CloudEvent with its data, and sets content-type, ce_id and ce_source to match. It leaves another
 // producer's event alone if ids can identify it as it is, because existing handlers parse such envelopes themselves.
 func unwrap(e *Event, ids inbox.IDSource) error {
-	if e.Payload == nil || !cloudevents.Structured(string(e.Header("content-type"))) {
+	if !isStructured(*e) {
 		return nil
 	}
 	if e.Header(cloudevents.WrappedHeader) == nil {
@@ -26,6 +32,65 @@ func unwrap(e *Event, ids inbox.IDSource) error {
 	}
 	e.Payload, e.Type = event.Data, cmp.Or(e.Type, event.Type)
 	e.Headers = slices.DeleteFunc(e.Headers, func(h Header) bool { return h.Name == "content-type" || h.Name == cloudevents.WrappedHeader })
-	e.Headers = append(e.Headers, Header{Name: "content-type", Value: []byte(event.ContentType)}, Header{Name: "ce_id", Value: []byte(event.ID)})
+	e.Headers = append(e.Headers, Header{Name: "content-type", Value: []byte(event.ContentType)},
+		Header{Name: "ce_id", Value: []byte(event.ID)}, Header{Name: "ce_source", Value: []byte(event.Source)})
 	return nil
+}
+
+func isStructured(e Event) bool {
+	return e.Payload != nil && cloudevents.Structured(string(e.Header("content-type")))
+}
+
+// sourcedID returns the identity of another producer's CloudEvent, whose id is unique only within its source, or else "".
+func sourcedID(e Event) string {
+	if firstHeader(e, "event_id", "id") != "" || firstHeader(e, "ce_id") == "" {
+		return ""
+	}
+	source := firstHeader(e, "ce_source")
+	if source == "" && isStructured(e) {
+		event, _ := cloudevents.Parse(e.Payload)
+		source = event.Source
+	}
+	switch id := source + " " + e.ID; { // A source is a URI, and so has no space.
+	case source == "":
+		return ""
+	case len(id) > maxParkedID:
+		return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(id)))
+	default:
+		return id
+	}
+}
+
+// findBareIDs lets the inbox see an event as a duplicate if it has stored it without its source. The query is no part of
+// the handler's transaction, whose snapshot it would start.
+func (a *applier) findBareIDs(ctx context.Context, b batch) error {
+	var marks []string
+	var args []any
+	for _, j := range b {
+		if j.bareID != "" && isParkable(j.event.ID) && isParkable(j.bareID) {
+			args = append(args, j.bareID)
+			marks = append(marks, a.placeholder(len(args)))
+		}
+	}
+	if len(args) == 0 {
+		return nil
+	}
+	query := "SELECT event_id FROM inbox_events WHERE event_id IN (" + strings.Join(marks, ", ") + ") AND consumer_group = " + a.placeholder(len(args)+1)
+	stored, err := readTexts(a.DB.QueryContext(ctx, query, append(args, a.Group)...))
+	if err != nil {
+		return fmt.Errorf("look up events in inbox_events: %w", err)
+	}
+	for _, j := range b {
+		if j.bareID != "" && slices.Contains(stored, j.bareID) {
+			j.record.EventID = j.bareID
+		}
+	}
+	return nil
+}
+
+func (o *Options) placeholder(n int) string {
+	if o.Dialect == outbox.Postgres {
+		return "$" + strconv.Itoa(n)
+	}
+	return "?"
 }

@@ -31,7 +31,8 @@ func New(options Options) *Consumer {
 		c.o.Fence, c.err = box, box.Err()
 	}
 	if c.err == nil {
-		c.applier = newApplier(&c.o, options.Fence == nil && options.Inbox.Table == "" && options.Inbox.Columns == inbox.Columns{})
+		c.o.standardInbox = options.Fence == nil && options.Inbox.Table == "" && options.Inbox.Columns == inbox.Columns{}
+		c.applier = newApplier(&c.o)
 		c.applier.member = newMember(c.applier)
 	}
 	return c

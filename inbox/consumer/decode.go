@@ -50,13 +50,24 @@ func (o *Options) read(from *member.Partition, it *keyqueue.Item) *job {
 	j.invalid = cmp.Or(undecodable, j.invalid)
 	if j.discard && j.id != "" { // A discard has no payload, where the id may have been.
 		e.ID = j.id
+	} else if o.standardInbox && o.ID.Headers == nil { // Another table may have no room for a source.
+		if id := sourcedID(e); id != "" {
+			e.ID, j.bareID = id, e.ID
+		}
 	}
-	j.record.EventID, j.id = e.ID, e.ID
-	if e.ID == "" || len(e.ID) > maxParkedID || !utf8.ValidString(e.ID) || strings.Contains(e.ID, "\x00") {
+	// A copy keeps the id under which it was parked, even if the consumer would now find another.
+	if j.record.EventID = e.ID; !isParkable(j.id) {
+		j.id = e.ID
+	}
+	if !isParkable(j.id) {
 		j.id, _ = inbox.IDSource{Headers: []string{}, Path: "-", Missing: inbox.IDFromPosition}.ID(j.record)
 	}
 	j.event = e
 	return j
+}
+
+func isParkable(id string) bool {
+	return id != "" && len(id) <= maxParkedID && utf8.ValidString(id) && !strings.Contains(id, "\x00")
 }
 
 // readCopyHeader reads a header that this package wrote and reports whether it was one.
@@ -119,7 +130,7 @@ func (o *Options) decrypted(b batch) (events []Event, err error) {
 			continue
 		}
 		// An id from a JSON header keeps its quotes, because inboxes hold it so. Fields are encrypted for the id inside.
-		id, isJSON := headerText([]byte(e.ID))
+		id, isJSON := headerText([]byte(cmp.Or(j.bareID, e.ID)))
 		if e.Payload, err = o.Decrypt(id, j.event.Payload); err != nil && isJSON {
 			e.Payload, err = o.Decrypt(e.ID, j.event.Payload)
 		}

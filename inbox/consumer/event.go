@@ -10,7 +10,7 @@ import (
 
 // Event is a decoded record. Do not change its bytes, or keep them after the handler returns.
 type Event struct {
-	ID            string // as Options.ID finds it; empty only where that lets it pass
+	ID            string // as Options.ID finds it, or empty where that lets it pass. Another producer's CloudEvent has its source first
 	Type          string // as Options.TypeHeaders finds it
 	AggregateType string // header aggregate_type
 	AggregateID   string // header aggregate_id

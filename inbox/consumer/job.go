@@ -24,6 +24,7 @@ type job struct {
 	event   Event
 	record  inbox.Record // The event as the fence sees it.
 	id      string       // Its id in the parked table.
+	bareID  string       // Its CloudEvents id, if event.ID also has the source.
 	invalid error        // Why no handler can take it.
 
 	originTime  time.Time // The timestamp of the original record.

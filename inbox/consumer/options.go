@@ -202,6 +202,8 @@ type Options struct {
 
 	Logger *slog.Logger // defaults to slog.Default()
 	Hooks  Hooks
+
+	standardInbox bool // The fence is inbox_events as Postrider creates it.
 }
 
 const minBufferedBytes = 1 << 20

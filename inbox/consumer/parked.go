@@ -20,12 +20,12 @@ type parkedTable struct {
 	name, insert, remove, own, any, earlier, keys, applied, release string
 }
 
-func newParkedTable(o *Options, standardInbox bool) parkedTable {
+func newParkedTable(o *Options) parkedTable {
 	d := o.Dialect
 	quoted, _ := d.QuoteTable(o.ParkedTable)
 	// Only the libraries for Python and Spring have left rows of applied events, and they know only the standard inbox.
 	applied := "1 = 0"
-	if standardInbox {
+	if o.standardInbox {
 		applied = "EXISTS (SELECT 1 FROM inbox_events e WHERE e.consumer_group = p.consumer_group AND e.event_id = p.event_id)"
 	}
 	bind := func(query string) string {

@@ -2,9 +2,12 @@ package consumer
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"reflect"
+	"slices"
 
+	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/internal/wrapper"
 )
 
@@ -15,25 +18,59 @@ var (
 		`give the type a field for "payload", or decode Event.Payload with json.Unmarshal`)
 )
 
-// decodePayload decodes the payload in a record's value, or the wrapper around it if that is what T describes.
-func decodePayload[T any](value []byte) (body T, err error) {
+// decodeEvent fails where encoding/json would leave fields empty without a word.
+func decodeEvent[T any](e Event) (body T, err error) {
+	t, value := reflect.TypeFor[T](), e.Payload
+	s := shapeOf(t)
+	if s.isStruct && !s.isCustom && isStructured(e) && !slices.ContainsFunc([]string{"specversion", "data", "data_base64"}, s.reads) {
+		event, err := cloudevents.Parse(wrapper.Plain(value))
+		if err != nil {
+			return body, &misfit{reason: err.Error()}
+		}
+		value = event.Data
+	}
+	frame, _ := wrapper.CutFrame(value)
+	if value != nil {
+		body, value, err = decodePayload[T](value)
+	}
+	if value = bytes.TrimSpace(value); err != nil && !json.Valid(value) {
+		return body, err
+	}
+	if err != nil || len(value) > 0 && (value[0] != 'n' || s.isCustom) {
+		// An encrypted field explains an error better than its JSON type does.
+		in := inspection{encrypted: bytes.Contains(value, []byte("$encrypted")), framed: frame != nil, lenient: err != nil}
+		if m := in.check(s, value, 0); m != nil {
+			return body, m
+		}
+		return body, err
+	}
+	canBeNil := slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface}, t.Kind())
+	if !canBeNil && (!s.isStruct || len(s.fields) > 0 || s.requires) {
+		return body, &misfit{reason: "the event is a tombstone, which has no payload; to receive those, take a *" + t.String()}
+	}
+	return body, nil
+}
+
+// decodePayload decodes the payload in a record's value, or the wrapper around it if that is what T describes. It also
+// returns the JSON that it has chosen.
+func decodePayload[T any](value []byte) (body T, chosen []byte, err error) {
 	err = unmarshal(value, &body)
 	if err == nil && structType(reflect.TypeFor[T]()) == nil {
-		return body, nil // A map, an interface or raw JSON loses nothing, and its handler may expect the wrapper.
+		return body, value, nil // A map, an interface or raw JSON loses nothing, and its handler may expect the wrapper.
 	}
 	plain := wrapper.Plain(value)
 	if frame, _ := wrapper.CutFrame(plain); frame != nil {
-		return body, errBinary
+		return body, nil, errBinary
 	}
 	if err == nil {
 		plain = value // The type accepts the encoding, if there is one.
 	}
 	if kind, _ := wrapper.Open(plain); kind == wrapper.None && bytes.Equal(plain, value) {
-		return body, err
+		return body, value, err
 	}
 	l := bestLayer(reflect.TypeFor[T](), plain, wrapper.MaxLayers)
 	body, _ = l.body.Interface().(T) // This fails only for a nil interface, which is the zero T.
-	return body, l.err
+	return body, l.text, l.err
 }
 
 // bestLayer decodes the value and what it wraps, and returns the one that the type describes.

@@ -18,6 +18,7 @@ const maxFieldDepth = 8
 // layer is a wrapper or a payload, decoded into a handler's type. Names are in lowercase, since encoding/json
 // ignores case.
 type layer struct {
+	text    []byte
 	body    reflect.Value
 	err     error
 	members map[string]bool          // of the JSON object
@@ -52,7 +53,7 @@ func decodeLayer(t reflect.Type, value []byte) layer {
 }
 
 func unmarshalLayer(t reflect.Type, value []byte) (l layer) {
-	l = layer{body: reflect.New(t).Elem(), members: map[string]bool{}, fields: map[string]reflect.Value{}}
+	l = layer{text: value, body: reflect.New(t).Elem(), members: map[string]bool{}, fields: map[string]reflect.Value{}}
 	defer func() {
 		if recover() != nil { // An UnmarshalJSON method need not expect the layers that it was not written for.
 			l.err = errors.New("the type's UnmarshalJSON panicked")

@@ -22,9 +22,10 @@ type Registration struct {
 	err    error // a mistake that Types reports
 }
 
-// On registers a handler for events of one type whose payload is JSON that fits T. A payload that
-// does not parse or does not fit is permanent. A tombstone (no payload) gives the zero T. Fields that
-// T does not have are ignored: producers add fields before consumers know them.
+// On registers a handler for events of one type whose payload is JSON that fits T. Fields that T does not have are
+// ignored: producers add fields before consumers know them. These are permanent failures: a payload that does not parse
+// or fit, an object with none of a struct's fields unless all are optional, a field that is spelled differently or still
+// encrypted, and a tombstone unless T can be nil or has no fields.
 //
 // The relay's envelopes and JSON formats are removed first, unless T describes the wrapper itself: a struct with
 // its fields, or a map, interface or json.RawMessage that the whole value fits. Binary Avro is a permanent failure.
@@ -71,10 +72,8 @@ func nameOf(t reflect.Type) (name string, err error) {
 
 // Decode reads an event's payload as On does, for other handlers. Its error is permanent.
 func Decode[T any](e Event) (body T, err error) {
-	if e.Payload != nil {
-		if body, err = decodePayload[T](e.Payload); err != nil {
-			return body, classify(ClassUndecodable, fmt.Errorf("decode %s: %s", e.Type, sanitise(err)))
-		}
+	if body, err = decodeEvent[T](e); err != nil {
+		return body, classify(ClassUndecodable, fmt.Errorf("decode %s: %s", e.Type, sanitise(err)))
 	}
 	return body, nil
 }
@@ -85,7 +84,7 @@ func sanitise(err error) string {
 		return err.Error()
 	}
 	switch e := err.(type) { //nolint:errorlint // json.Unmarshal returns these unwrapped
-	case *fieldError:
+	case *fieldError, *misfit:
 		return e.Error()
 	case *json.SyntaxError:
 		return fmt.Sprintf("not JSON (at byte %d)", e.Offset)

@@ -34,7 +34,7 @@ func check(t reflect.Type) error {
 	for _, f := range reflect.VisibleFields(t) {
 		tag, tagged := f.Tag.Lookup("json")
 		switch kind := f.Type.Kind(); {
-		case tag == "-" || f.Anonymous && !tagged || f.Name == "_":
+		case tag == "-" || f.Anonymous && !tagged || f.Name == "_" || isLock(indirect(f.Type)):
 		case !f.IsExported() && tagged && !f.Anonymous:
 			return fmt.Errorf("field %s of %s has a json tag but is not exported; capitalize its name", f.Name, t)
 		case !f.IsExported() && !f.Anonymous:
