@@ -77,7 +77,7 @@ def test_settings_that_the_service_shares_with_its_own_clients_work(shop, caplog
     shared = {
         **{"acks": 1, "retries": 0, "max.in.flight.requests.per.connection": 10, "transactional.id": shop.name},
         **{"linger.ms": 20_000, "delivery.report.only.error": True, "compression.type": "lz4", "on_delivery": print},
-        **{"heartbeat.interval.ms": 15_000, "enable.partition.eof": True, "auto.offset.reset": "latest"},
+        **{"heartbeat.interval.ms": 15_000, "enable.partition.eof": True, "auto.offset.reset": "earliest"},
         **{"reconnect.backoff.max.ms": 500, "default.topic.config": {"acks": 1}},
     }
     shop.send(0, "bad")

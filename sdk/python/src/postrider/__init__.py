@@ -27,17 +27,21 @@ from ._consumer import AsyncConsumer, Consumer
 from ._errors import PermanentError, RetryAfter
 from ._handlers import Event, Handlers
 from ._policy import OnFailure
+from ._reader import ConsumerRecord
+from ._status import Status
 from ._tables import add_tables
 from ._writer import write_event, write_event_async
 
 __all__ = [
     "AsyncConsumer",
     "Consumer",
+    "ConsumerRecord",
     "Event",
     "Handlers",
     "OnFailure",
     "PermanentError",
     "RetryAfter",
+    "Status",
     "add_tables",
     "write_event",
     "write_event_async",

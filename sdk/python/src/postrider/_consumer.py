@@ -20,7 +20,9 @@ from ._database import database_of
 from ._handlers import Handlers
 from ._inbox import Inbox
 from ._policy import OnFailure, Policy
+from ._reader import Decode, Identify, Reader
 from ._sessions import Sessions
+from ._settings import Start, starts_at_latest
 from ._status import Status
 from ._steps import OnDeadLetter, Steps
 from ._workers import Tasks, Threads, Workers
@@ -51,6 +53,8 @@ class _Base:
         on_dead_letter: OnDeadLetter | None,
         continue_on_loss: bool,
         shutdown_timeout: timedelta,
+        start: Start | None,
+        reader: Reader,
     ) -> None:
         if not find_spec("confluent_kafka"):
             raise ImportError("a consumer needs confluent-kafka; install it, or this package with its extra [kafka]")
@@ -64,12 +68,15 @@ class _Base:
             raise ValueError(f"concurrency is {concurrency!r}; use a whole number of at least 1")
         if not isinstance(shutdown_timeout, timedelta) or shutdown_timeout < timedelta(0):
             raise ValueError(f"shutdown_timeout is {shutdown_timeout!r}; use one such as timedelta(seconds=30)")
+        self._from_latest, self._has_decode = starts_at_latest(kafka, start), reader.decode is not None
         _check_engine(sessions.engine)
         self._is_async, self._handlers = sessions.async_class is not None, handlers
-        handlers._require_kind(is_async=self._is_async)
+        handlers._require_kind(is_async=self._is_async, has_decode=self._has_decode)
         if not self._is_async and inspect.iscoroutinefunction(on_dead_letter):
             raise TypeError("on_dead_letter is async; use AsyncConsumer, or a plain def")
-        inbox = Inbox(sessions, handlers, group, list(topics), on_failure, keeps_positions=not continue_on_loss)
+        inbox = Inbox(
+            sessions, handlers, group, list(topics), on_failure, keeps_positions=not continue_on_loss, reader=reader
+        )
         self._steps = Steps(inbox, handlers, on_failure, on_dead_letter, group)
         self._policy = Policy(on_failure, retry_for.total_seconds(), unknown_type_for.total_seconds())
         self._concurrency = _fit_concurrency(sessions.engine, concurrency)
@@ -94,12 +101,12 @@ class _Base:
             raise RuntimeError(_FORKED.format(self._process))
         if self._process:
             raise RuntimeError("the consumer is already running; make another for a second member of the group")
-        self._handlers._require_kind(is_async=self._is_async)
+        self._handlers._require_kind(is_async=self._is_async, has_decode=self._has_decode)
 
     def _new_poller(self, workers: Workers) -> Poller:
         from ._poller import Poller  # A service that only writes has no Kafka client.
 
-        return Poller(self._kafka, self._group, self._topics, self._create_topics, workers)
+        return Poller(self._kafka, self._group, self._topics, self._create_topics, self._from_latest, workers)
 
 
 class Consumer(_Base):
@@ -120,6 +127,10 @@ class Consumer(_Base):
         continue_on_loss: Whether to keep no positions in the database, and so to go on when Kafka has deleted unread
             records. A restored database then misses events. It suits a group whose members have separate databases.
         shutdown_timeout: How long the end of the block waits for running handlers. Kafka then gets a few seconds more.
+        start: Where a group begins in a topic that it has never read: "earliest", which is the default, or "latest".
+        key_file: The relay's protect.encryption_key_file, with which encrypted fields are decrypted.
+        identify: Returns a record's id and type. Where it returns None, the usual ones apply.
+        decode: Gets a record and its handler's model. It returns the payload, a dict to validate, or JSON as bytes.
     """
 
     def __init__(
@@ -138,11 +149,14 @@ class Consumer(_Base):
         on_dead_letter: OnDeadLetter | None = None,
         continue_on_loss: bool = False,
         shutdown_timeout: timedelta = timedelta(seconds=10),
+        start: Start | None = None,
+        key_file: str | os.PathLike[str] | None = None,
+        identify: Identify | None = None,
+        decode: Decode | None = None,
     ) -> None:
         options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency
-        super().__init__(
-            Sessions.of_sync(engine), handlers, *options, on_dead_letter, continue_on_loss, shutdown_timeout
-        )
+        more = on_dead_letter, continue_on_loss, shutdown_timeout, start, Reader(key_file, identify, decode)
+        super().__init__(Sessions.of_sync(engine), handlers, *options, *more)
 
     def __enter__(self) -> Self:
         self._check_start()
@@ -187,11 +201,14 @@ class AsyncConsumer(_Base):
         on_dead_letter: OnDeadLetter | None = None,
         continue_on_loss: bool = False,
         shutdown_timeout: timedelta = timedelta(seconds=10),
+        start: Start | None = None,
+        key_file: str | os.PathLike[str] | None = None,
+        identify: Identify | None = None,
+        decode: Decode | None = None,
     ) -> None:
         options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency
-        super().__init__(
-            Sessions.of_async(engine), handlers, *options, on_dead_letter, continue_on_loss, shutdown_timeout
-        )
+        more = on_dead_letter, continue_on_loss, shutdown_timeout, start, Reader(key_file, identify, decode)
+        super().__init__(Sessions.of_async(engine), handlers, *options, *more)
 
     async def __aenter__(self) -> Self:
         self._check_start()

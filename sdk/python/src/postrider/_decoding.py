@@ -1,60 +1,99 @@
-"""Turns a record's value into a handler's payload."""
+"""Turns JSON into a handler's payload. The handler gets what was written, or the event fails."""
 
 import json
-from collections.abc import Iterator
-from typing import Any, get_args
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cached_property
+from types import NoneType, UnionType
+from typing import Any, Union, get_args, get_origin
 
-from pydantic import BaseModel, TypeAdapter, ValidationError
+from pydantic import PydanticUndefinedAnnotation, PydanticUserError, TypeAdapter, ValidationError
 
 from ._errors import RejectedError
+from ._inspection import Inspection, parse
+from ._keys import MARKER
+from ._shape import Shape, shape_of
 
 
 class Decoder:
-    def __init__(self, model: type[Any]) -> None:
-        """Fails for a type that pydantic cannot validate."""
+    def __init__(self, model: object) -> None:
+        self.model: Any = model
         self._name = getattr(model, "__name__", "value")
-        self._validate = getattr(model, "model_validate_json", None) or TypeAdapter(model).validate_json
-        self._may_lose_fields = _has_one_way_alias(model, set())
+        choices = set(get_args(model)) if get_origin(model) in (Union, UnionType) else {model}
+        self.takes_bytes, self._allows_none = choices - {NoneType} == {bytes}, NoneType in choices
+        self.is_ready()
 
-    def __call__(self, value: bytes) -> object:
+    def is_ready(self) -> bool:
+        """A type may refer to one that is defined later, or be meant for the consumer's decode function."""
+        with suppress(PydanticUserError, PydanticUndefinedAnnotation):
+            return bool(self.shape)
+        return False
+
+    @cached_property
+    def shape(self) -> Shape:
+        return shape_of(self._adapter.core_schema)
+
+    @cached_property
+    def _adapter(self) -> TypeAdapter[Any]:
+        return TypeAdapter(self.model)
+
+    @cached_property
+    def _validate_json(self) -> Callable[[bytes | str], object]:
+        return getattr(self.model, "model_validate_json", None) or self._adapter.validate_json
+
+    def tombstone(self) -> object:
+        if self._allows_none or (self.is_ready() and self.shape.kinds & {"none", "any"}):
+            return self._adapter.validate_python(None) if self.is_ready() else None
+        if self.is_ready() and self.shape.has_no_fields:
+            return self._validate_json("{}")
+        message = f"the event is a tombstone, which has no payload; to receive those, take {self._name} | None"
+        raise RejectedError("undecodable", message)
+
+    def from_json(self, value: bytes, *, framed: bool, is_secret: bool) -> object:
+        encrypted = MARKER in value
         try:
-            payload = self._validate(value)
+            if not self.shape.matters and not encrypted:
+                return self._validate_json(value)
+            inspection = Inspection(encrypted=encrypted, framed=framed)
+            try:
+                data = inspection.visit(self.shape, parse(value.decode()), "payload")
+            except (ValueError, ArithmeticError, RecursionError):
+                raise RejectedError(
+                    "undecodable", "the payload is not JSON, or is beyond the parser's limits"
+                ) from None
+            payload = self._validate_json(json.dumps(data) if inspection.has_changed else value)
         except ValidationError as error:
-            faults = "; ".join(f"{'.'.join(map(str, e['loc'])) or 'payload'}: {e['msg']}" for e in error.errors())
-            raise RejectedError("undecodable", f"the payload is not a valid {self._name}", faults) from None
-        if self._may_lose_fields and (lost := next(_lost_fields(payload, json.loads(value)), None)):
-            raise RejectedError(
-                "undecodable",
-                f"{lost} is written under a name that it does not read, and would get its default; "
-                "use alias instead of serialization_alias or validation_alias",
-            )
+            raise self._refusal(error, is_secret) from None
+        _settle(inspection, payload, lambda: self._validate_json(json.dumps(data)))
         return payload
 
+    def from_python(self, data: object, *, encrypted: bool, framed: bool) -> object:
+        inspection = Inspection(encrypted=encrypted, framed=framed)
+        data = inspection.visit(self.shape, data, "payload")
+        try:
+            payload = self._adapter.validate_python(data)
+        except ValidationError as error:
+            raise self._refusal(error, encrypted) from None
+        _settle(inspection, payload, lambda: self._adapter.validate_python(data))
+        return payload
 
-def _has_one_way_alias(annotation: object, seen: set[type]) -> bool:
-    if not (isinstance(annotation, type) and issubclass(annotation, BaseModel)):
-        return any(_has_one_way_alias(argument, seen) for argument in get_args(annotation))
-    if annotation in seen:
-        return False
-    seen.add(annotation)
-    return any(
-        (field.serialization_alias or name) != (field.validation_alias or name)
-        or _has_one_way_alias(field.annotation, seen)
-        for name, field in annotation.model_fields.items()
-    )
+    def _refusal(self, error: ValidationError, is_secret: bool) -> RejectedError:
+        """A dead letter must not reveal what was decrypted, as a validator's message or a dict's key could."""
+        faults = []
+        for fault in error.errors():
+            path = [part for part in fault["loc"] if not is_secret or part in self.shape.members]
+            faults.append(f"{'.'.join(map(str, path)) or 'payload'}: {fault['type'] if is_secret else fault['msg']}")
+        return RejectedError("undecodable", f"the payload is not a valid {self._name}", "; ".join(faults))
 
 
-def _lost_fields(decoded: object, data: object) -> Iterator[str]:
-    """Returns the fields that the JSON has under the name that a writer gives them, but that were not read."""
-    if isinstance(decoded, BaseModel) and isinstance(data, dict):
-        for name, field in type(decoded).model_fields.items():
-            if (written := field.serialization_alias or name) not in data:
-                continue
-            if name not in decoded.model_fields_set:
-                yield f"{type(decoded).__name__}.{name}"
-            yield from _lost_fields(getattr(decoded, name), data[written])
-    elif isinstance(decoded, dict) and isinstance(data, dict):
-        yield from _lost_fields(list(decoded.values()), list(data.values()))
-    elif isinstance(decoded, list | tuple) and isinstance(data, list):
-        for item, item_data in zip(decoded, data, strict=False):
-            yield from _lost_fields(item, item_data)
+def _settle(inspection: Inspection, payload: object, validate: Callable[[], object]) -> None:
+    """No validator has read a member if the result is the same without it."""
+    for reason, doubt in inspection.doubts.items():
+        value = doubt.parent.pop(doubt.member, None)
+        try:
+            is_lost = validate() == payload
+        except Exception:
+            is_lost = False
+        if is_lost:
+            raise RejectedError("undecodable", reason)
+        doubt.parent[doubt.member] = value

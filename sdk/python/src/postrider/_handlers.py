@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import inspect
+import logging
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
@@ -12,10 +14,16 @@ from sqlalchemy.orm import Session
 
 from ._decoding import Decoder
 from ._errors import RejectedError, UnknownTypeError
+from ._reader import Reader
 from ._record import Record
 
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncSession
+    from typing_extensions import TypeForm
+
+log = logging.getLogger("postrider")
+
+_MAX_LOGGED_TYPES = 100
 
 Payload = TypeVar("Payload")
 _Sync = TypeVar("_Sync", bound=Session)
@@ -25,12 +33,18 @@ Handler = Callable[[Any, Any], object]
 
 @dataclass(frozen=True)
 class Event(Generic[Payload]):
-    """What a handler receives."""
+    """What a handler receives. A replayed dead letter has the place and time of its original."""
 
     id: str
     key: bytes | None
     headers: Mapping[str, bytes]
     payload: Payload
+    type: str = ""
+    topic: str = ""
+    partition: int = 0
+    offset: int = 0
+    time: datetime = field(default_factory=partial(datetime.now, UTC))  # This is the record's timestamp.
+    attempt: int = 1  # A restart, a rebalance or a replay begins again at 1.
 
 
 class _Decorator(Protocol[Payload]):
@@ -48,11 +62,14 @@ class Handlers:
 
     def __init__(self) -> None:
         self._types: dict[str, tuple[Decoder, Handler] | None] = {}
+        self._ignores_others = False
+        self._logged: set[str] = set()
 
-    def on(self, event_type: str, model: type[Payload]) -> _Decorator[Payload]:
+    def on(self, event_type: str, model: TypeForm[Payload]) -> _Decorator[Payload]:
         """Registers a handler. What it changes through its session commits together with the inbox row.
 
         The model is a pydantic model, or another type that pydantic can validate, such as a dataclass or dict.
+        With `Model | None` the handler also gets tombstones, and with bytes it gets the value undecoded.
         Consumer needs plain functions that take a Session, and AsyncConsumer async ones that take an AsyncSession.
         """
 
@@ -69,19 +86,33 @@ class Handlers:
         for event_type in event_types:
             self._add(event_type, None)
 
+    def ignore_others(self) -> None:
+        """Passes over every type without a handler, as on another team's topic. No later handler sees those events."""
+        self._ignores_others = True
+
     def _add(self, event_type: str, entry: tuple[Decoder, Handler] | None) -> None:
         if event_type in self._types:
             raise ValueError(f"{event_type} is already handled or ignored; register each type once")
         self._types[event_type] = entry
 
     def _ignores(self, event_type: str) -> bool:
-        return event_type in self._types and self._types[event_type] is None
+        if event_type in self._types or not self._ignores_others or not event_type:
+            return event_type in self._types and self._types[event_type] is None
+        if (name := event_type[:255]) not in self._logged and len(self._logged) < _MAX_LOGGED_TYPES:
+            self._logged.add(name)
+            log.warning("the type %r has no handler, so its events are passed over", name)
+        return True
 
     def _handles(self, event_type: str) -> bool:
         return self._types.get(event_type) is not None
 
-    def _require_kind(self, *, is_async: bool) -> None:
+    def _require_kind(self, *, is_async: bool, has_decode: bool = False) -> None:
         for event_type, entry in self._types.items():
+            if entry and not has_decode and not entry[0].is_ready():
+                raise TypeError(
+                    f"pydantic cannot validate the model of {event_type}; define all that it refers to, "
+                    "use another type, or give the consumer a decode function"
+                )
             # A decorator can make an async handler look like a plain one, whose result is then awaited.
             if entry and is_async and not any(map(inspect.iscoroutinefunction, _layers(entry[1]))):
                 raise TypeError(
@@ -90,20 +121,25 @@ class Handlers:
             if entry and not is_async and inspect.iscoroutinefunction(entry[1]):
                 raise TypeError(f"the handler of {event_type} is async; use AsyncConsumer, or a plain def")
 
-    def _decode(self, record: Record) -> tuple[Handler, Event[Any]]:
+    def _decode(self, record: Record, reader: Reader) -> tuple[Handler, Event[Any]]:
         if not record.type:
-            raise RejectedError("undecodable", "the record has no event_type header")
+            raise RejectedError("undecodable", "the record has no event_type header; find its type with identify")
         if not (entry := self._types.get(record.type)):
             raise UnknownTypeError(f"no handler for the type {record.type[:255]!r}; deploy one, or ignore the type")
-        decode, handler = entry
-        return handler, Event(record.id, record.key, record.headers, decode(record.value or b""))
+        decoder, handler = entry
+        return handler, _event(record, reader.payload(record, decoder))
 
-    def _event_of(self, record: Record) -> Event[Any]:
+    def _event_of(self, record: Record, reader: Reader) -> Event[Any]:
         """The payload is the record's bytes if no handler's model fits them."""
         try:
-            return self._decode(record)[1]
+            return self._decode(record, reader)[1]
         except Exception:
-            return Event(record.id, record.key, record.headers, record.value)
+            return _event(record, record.value)
+
+
+def _event(record: Record, payload: object) -> Event[Any]:
+    place, attempt = (record.origin_topic, record.origin_partition, record.origin_offset), max(record.attempts, 1)
+    return Event(record.id, record.key, record.headers, payload, record.type, *place, record.time(), attempt)
 
 
 def _layers(handler: Handler) -> Iterator[object]:

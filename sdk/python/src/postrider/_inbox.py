@@ -30,6 +30,7 @@ from ._partition import Place
 from ._policy import OnFailure, wait_kind
 from ._position import Facts, Row
 from ._position_table import PositionTable, Rises, autocommit
+from ._reader import Reader
 from ._record import Record
 from ._sessions import Sessions
 from ._tracing import continued_trace
@@ -39,6 +40,7 @@ log = logging.getLogger("postrider")
 APPLIED = "applied"
 
 _SKIPPING = "docs/consume/failures.md#skipping-an-event"
+_NO_ID = "the event_id header is missing, or is not text of up to 255 characters; find another id with identify"
 _FIND = text("SELECT processed_at FROM inbox_events WHERE consumer_group = :group AND event_id = :id")
 _PRUNED = "SELECT 1 FROM inbox_horizon WHERE consumer_group = :group AND horizon > :time"
 
@@ -63,7 +65,10 @@ class Inbox:
         on_failure: OnFailure = "dead-letter",
         *,
         keeps_positions: bool = False,
+        reader: Reader | None = None,
     ) -> None:
+        self.reader = reader or Reader()
+        self.known_streams: set[str] = set()  # The database had positions of these when its tables were checked.
         self._sessions, self._handlers, self._group, self._topics = sessions, handlers, group, topics
         self._mysql = database_of(sessions.engine.dialect) in ("mysql", "mariadb")
         # A plain read would use or start the handler's snapshot. This lock needs only the SELECT privilege.
@@ -79,6 +84,8 @@ class Inbox:
     def check_tables(self) -> None:
         with self._connect() as connection, _independent_of_event():
             check_tables(connection, positions=self.keeps_positions)
+            if self.keeps_positions:
+                self.known_streams = {stream for stream, _ in PositionTable(connection, self._group).read()}
 
     def save_positions(self, rises: Rises, starts: Mapping[Row, Facts], assigned: Mapping[Row, int]) -> Round:
         with self._connect() as connection, _independent_of_event():
@@ -114,6 +121,7 @@ class Inbox:
 
     def apply(self, record: Record, before_commit: Callable[[], None] = lambda: None) -> str:
         """Makes one attempt in a transaction of its own, and returns what became of the record, for the log."""
+        unidentified = self._identify(record)
         ignored = not record.is_discard and self._handlers._ignores(record.type)
         if ignored and not record.is_replay:
             return "ignoring"
@@ -124,6 +132,7 @@ class Inbox:
                 with _independent_of_event():
                     describe_ahead(connection)
                     is_parked, is_behind = self.parked.look_up(connection, record)
+                    self._find_bare_id(connection, record)
                 if is_parked and not record.is_replay:  # Only its replay may apply it.
                     return "skipping parked"
                 with connection.begin() as transaction:
@@ -131,12 +140,29 @@ class Inbox:
                         with _independent_of_event():
                             self.parked.unpark(connection, record)
                         return "ignoring" if ignored else "discarded"
+                    if unidentified:
+                        raise unidentified
                     return self.apply_in(transaction, record, before_commit, is_parked=is_parked, is_behind=is_behind)
             except BaseException as error:
                 if self._has_survived(connection, record):
                     raise _partly_applied(summary(error), reason(error)) from error
                 _blame_database(connection, error)
                 raise
+
+    def _identify(self, record: Record) -> RejectedError | None:
+        """The error waits until the record is known not to be parked already."""
+        try:
+            self.reader.identify(record)
+        except RejectedError as error:
+            return error
+        return None
+
+    def _find_bare_id(self, connection: Connection, record: Record) -> None:
+        """A CloudEvent that was stored without its source is a duplicate too. The read must not start the snapshot."""
+        if record.bare_id:
+            with connection.begin():
+                if connection.scalar(_FIND, {"group": self._group, "id": record.bare_id}) is not None:
+                    record.id = record.bare_id
 
     def apply_in(
         self,
@@ -151,7 +177,7 @@ class Inbox:
         if record.raw_headers is None:
             raise RejectedError("undecodable", "a header's name is not UTF-8, so the client can read no header")
         if not record.id:
-            raise RejectedError("no-id", "the event_id header is missing, or is not text of up to 255 characters")
+            raise RejectedError("no-id", _NO_ID)
         connection = transaction.connection
         # An event that was new when it was parked, and still is parked, cannot have been applied and pruned since.
         known_new = is_parked and "postrider_origin_unapplied" in record.headers
@@ -184,7 +210,7 @@ class Inbox:
                 "%s at %s runs next, and its partition's last owner did not hand over; if the process dies, see %s"
             )
             log.warning(message, record, record.position, _SKIPPING, extra=record.log_fields())
-        handler, event = self._handlers._decode(record)
+        handler, event = self._handlers._decode(record, self.reader)
         record.inbox_row = own_row
         if self._mysql:
             with _independent_of_event():

@@ -17,9 +17,11 @@ from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 from ._assignment import Assignment
 from ._copies import Copies
 from ._fetcher import Fetcher
+from ._latest import Latest
 from ._monitor import TopicMonitor
 from ._offsets import Offsets
 from ._partition import Place
+from ._position import row_of
 from ._settings import fetcher_settings, is_cooperative, member_settings
 from ._status import Deleted
 from ._workers import Workers
@@ -43,6 +45,7 @@ class Member:
         workers: Workers,
         stopping: threading.Event,
         on_deleted: Callable[[Deleted], None],
+        latest: Latest | None,
     ) -> None:
         """Fails for a mistyped setting. It does not wait for Kafka, but can for a token."""
         self._group, self._workers, self._backlog, self._offsets = group, workers, workers.backlog, Offsets(group)
@@ -67,7 +70,8 @@ class Member:
             self._clients = clients.pop_all()
         self._max_poll_interval = int(settings.get("max.poll.interval.ms", 300_000)) / 1000
         self._is_cooperative = is_cooperative(settings)
-        self._assignment = Assignment(group, workers, self._fetcher, self.monitor.topics, on_deleted)
+        self._assignment = Assignment(group, workers, self._fetcher, self.monitor.topics, on_deleted, bool(latest))
+        self._latest = latest
 
     @property
     def error(self) -> str | None:
@@ -84,6 +88,9 @@ class Member:
         return self._has_joined and not self._has_left and not unreachable and not self._assignment.error
 
     def subscribe(self, topics: Sequence[str]) -> None:
+        if self._latest:  # A topic with positions has been read, even if its offsets have expired or it was recreated.
+            known = self._workers.steps.inbox.known_streams | {row_of(f"{self._group}.replay", "", 0)[0]}
+            self._latest.find_ends(self._client, (topic for topic in topics if row_of(topic, "", 0)[0] not in known))
         self._topics = list(topics)
         self._client.subscribe(self._topics, on_assign=self._on_assign, on_revoke=self._on_revoke)
 
@@ -169,6 +176,8 @@ class Member:
             self._client.incremental_assign([])
         else:
             self._client.assign([])
+        if self._latest:
+            self._latest.commit(self._client)
         self._assignment.add((p.topic, p.partition) for p in partitions)
 
     def _on_revoke(self, _: object, partitions: list[TopicPartition]) -> None:

@@ -1,15 +1,14 @@
 """Turns a payload into a column's value. It keeps every value or fails, and its errors quote none."""
 
 import json
-import math
 import re
-from collections.abc import Iterator
 from typing import Any, NoReturn
 
 from pydantic import BaseModel, Secret, SecretBytes, SecretStr, TypeAdapter
-from pydantic_core import to_json
+from pydantic_core import PydanticSerializationError
 
 from ._outbox_table import OutboxTable
+from ._values import Finding, Lost, Unloaded, findings
 
 MAX_BYTES = 8 << 20
 
@@ -43,34 +42,55 @@ def _as_json(payload: object) -> bytes:
         raise TypeError(
             "a string payload is ambiguous; pass a pydantic model or a dict, or ready JSON as text.encode()"
         )
+    found = _inspect(payload)
+    if unloaded := [finding.value for finding in found if isinstance(finding.value, Unloaded)]:
+        for each in unloaded:
+            getattr(*each)
+        found = _inspect(payload)
+    for path, value, config in found:
+        if isinstance(value, Lost | Unloaded):
+            raise TypeError(f"payload{path} {value.reason if isinstance(value, Lost) else 'cannot be loaded'}")
+        if isinstance(value, float) and config is not None and "ser_json_inf_nan" not in config:
+            raise ValueError(f"payload{path} is not a finite number, which JSON cannot hold; use None or a string")
+    return _dump(payload, found)
+
+
+def _inspect(payload: object) -> list[Finding]:
+    """pydantic's warnings would quote a value."""
     if isinstance(payload, BaseModel):
-        body, values = payload.model_dump_json(by_alias=True).encode(), payload.model_dump(warnings=False)
-    else:
-        body, values = to_json(payload, by_alias=True), _ANY.dump_python(payload, warnings=False)
-    for path, value in _leaves(values, "payload"):
+        return list(findings(payload, BaseModel.model_dump(payload, by_alias=False, warnings=False), {}))
+    return list(findings(payload, _ANY.dump_python(payload, by_alias=False, warnings=False), {}))
+
+
+def _dump(payload: object, found: list[Finding]) -> bytes:
+    try:
+        if isinstance(payload, BaseModel):
+            body = payload.model_dump_json(by_alias=True, warnings=False).encode()
+        else:
+            body = _ANY.dump_json(payload, by_alias=True, warnings=False)
+    except PydanticSerializationError:
+        for path, value, config in found:
+            if config is not None and not (isinstance(value, bytes) and "ser_json_bytes" in config):
+                _require_json(path, value)
+        raise
+    for path, value, _ in found:
         # A field's own serializer may reveal the secret, so only the result shows whether it was masked.
         if isinstance(value, Secret | SecretStr | SecretBytes) and value.get_secret_value():
             mask = str(SecretStr("x") if isinstance(value, SecretBytes) else value)  # Bytes would show as b'...'.
-            if any(leaf == mask for _, leaf in _leaves(json.loads(body), "")):
+            if _ANY.dump_json(mask) in body:
                 raise TypeError(
-                    f"{path} is a secret, which would be written as a mask; "
+                    f"payload{path} is a secret, which would be written as a mask; "
                     "use a plain value, and see docs/write/payloads.md for sensitive data"
                 )
-        # A model has a setting for these numbers.
-        elif isinstance(value, float) and not math.isfinite(value) and not isinstance(payload, BaseModel):
-            raise ValueError(f"{path} is not a finite number, which JSON cannot hold; use None or a string")
     return body
 
 
-def _leaves(value: object, path: str) -> Iterator[tuple[str, object]]:
-    if isinstance(value, dict):
-        for name, member in value.items():
-            yield from _leaves(member, f"{path}.{name}")
-    elif isinstance(value, list | tuple | set | frozenset):
-        for item in value:
-            yield from _leaves(item, f"{path}[]")
-    else:
-        yield path, value
+def _require_json(path: str, value: object) -> None:
+    try:
+        _ANY.dump_json(value, warnings=False)
+    except PydanticSerializationError:
+        remedy = "use pydantic's Base64Bytes" if isinstance(value, bytes) else "convert it, or give it a serializer"
+        raise ValueError(f"payload{path} is a {type(value).__name__} that JSON cannot hold; {remedy}") from None
 
 
 def _as_text(body: bytes, kind: str, table: OutboxTable, *, is_json: bool) -> str:

@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any
 
 from ._errors import ConsumerError, reason
+from ._latest import Latest
 from ._member import Member
 from ._monitor import DatabaseMonitor
 from ._offsets import NOT_COMMITTED
@@ -26,10 +27,17 @@ _CLOSE_TIMEOUT = 6
 
 class Poller:
     def __init__(
-        self, kafka: Mapping[str, Any], group: str, topics: Sequence[str], create_topics: bool, workers: Workers
+        self,
+        kafka: Mapping[str, Any],
+        group: str,
+        topics: Sequence[str],
+        create_topics: bool,
+        from_latest: bool,
+        workers: Workers,
     ) -> None:
         self._kafka, self._group, self._topics, self._workers = dict(kafka), group, topics, workers
         self._creates = topics if create_topics else []
+        self._latest = Latest() if from_latest else None
         self._deleted: deque[Deleted] = deque(maxlen=100)
         self._error: str | None = "it is starting"
         self._stopping, self._has_tried = threading.Event(), threading.Event()
@@ -80,7 +88,9 @@ class Poller:
         while not self._stopping.wait(5 if self._has_tried.is_set() else 0):
             self._token_error = None
             try:
-                self._member = Member(self._kafka, self._group, self._workers, self._stopping, self._deleted.append)
+                self._member = Member(
+                    self._kafka, self._group, self._workers, self._stopping, self._deleted.append, self._latest
+                )
                 self._has_tried.set()
                 with closing(self._member):
                     self._consume(self._member)

@@ -31,7 +31,7 @@ class PositionTable:
         """Returns the group's rows, and those that were missing because the tables are new or were emptied."""
         if may_rise:
             self._raise(rises)
-        rows = self._read()
+        rows = self.read()
         since = rows.get(SINCE, 0)
         needed = {row: start_of(facts, rows.get(row, NONE), since)[1] for row, facts in starts.items()}
         missing = {row: (NONE, to) for row, (_, to) in rises.items() if row not in rows}
@@ -40,11 +40,11 @@ class PositionTable:
         low = {row: (rows[row], to) for row, to in needed.items() if rows.get(row, to) < to}
         self._insert(missing | restored | ({} if SINCE in rows else {SINCE: (NONE, now_in_milliseconds())}))
         self._raise(low)
-        rows = self._read() if missing or low else rows
+        rows = self.read() if missing or low else rows
         rows.pop(SINCE, None)
         return rows, missing.keys() - restored
 
-    def _read(self) -> dict[Row, int]:
+    def read(self) -> dict[Row, int]:
         found = self._connection.execute(_READ, {"group": self._group})
         return {(_text(stream), _text(key)): version for stream, key, version in found}
 

@@ -13,6 +13,7 @@ _OVERHEAD_BYTES = 1024
 _HEADER_BYTES = 192
 PARKED_ID_BYTES = 255
 PARKED_KEY_CHARACTERS = 191
+TYPE_HEADERS = ("event_type", "ce_type", "eventType")
 
 
 class Step(Enum):
@@ -34,6 +35,9 @@ class Record:
     timestamp: float = -1  # It is in seconds, and negative if it is unknown.
     leader_epoch: int = -1
 
+    is_identified: bool = False  # Until then, its id and type are only what the headers say.
+    published_id: str = ""  # Its fields are encrypted for this id.
+    bare_id: str = ""  # This is its CloudEvents id, if its id also has the source.
     step: Step = Step.ATTEMPT
     began: float | None = None
     attempts: int = 0
@@ -59,16 +63,17 @@ class Record:
         self.is_replay = self.topic == f"{self.group}.replay"
         self.is_discard = self.is_replay and "postrider_replay_discard" in self.headers
         self.is_release = self.is_discard and "postrider_replay_release" in self.headers
-        self.type = self.header("event_type", "ce_type", "eventType")
         self.origin_topic = self.earlier("postrider_dead_topic") or self.topic
         self.origin_partition = _number(self.earlier("postrider_dead_partition"), self.partition)
         self.origin_offset = _number(self.earlier("postrider_dead_offset"), self.offset)
-        self.id = self.header("event_id", "id", "ce_id")
-        # The Go consumer may have found the id in the payload.
-        if not self.id and (known := self.earlier("postrider_dead_event_id")) != self._position_id():
-            self.id = known
-        if len(self.id) > 255 or "\0" in self.id:  # The inbox could not store it.
-            self.id = ""
+        named, known = self.header("event_id", "id", "ce_id"), self.earlier("postrider_dead_event_id")
+        # The id may have come from the value, which a discard lacks.
+        is_known = known and (self.is_discard or not named) and known != self._position_id()
+        self.name(known if is_known else named, self.header(*TYPE_HEADERS))
+
+    def name(self, event_id: str, event_type: str) -> None:
+        self.id = "" if len(event_id) > 255 or "\0" in event_id else event_id  # The inbox could not store those.
+        self.type = event_type
 
     def __str__(self) -> str:
         return f"event {repr(self.id)[1:-1] or 'without an id'}"
@@ -85,7 +90,11 @@ class Record:
 
     @property
     def parked_id(self) -> str:
-        return self.id if 0 < len(self.id.encode()) <= PARKED_ID_BYTES else self._position_id()
+        """A replay keeps the id under which it was parked, even if the consumer would now find another."""
+        for known in (self.earlier("postrider_dead_event_id"), self.id):
+            if 0 < len(known.encode()) <= PARKED_ID_BYTES and "\0" not in known:
+                return known
+        return self._position_id()
 
     @property
     def key_text(self) -> str | None:
@@ -125,6 +134,13 @@ class Record:
         """Returns a header that a replay has kept from its dead letter."""
         return self.header(name) if self.is_replay else ""
 
+    def time(self) -> datetime:
+        """Returns the original record's timestamp, or the present if it has none."""
+        with suppress(ValueError, OverflowError, OSError):
+            if not self.is_replay and self.timestamp >= 0:
+                return datetime.fromtimestamp(self.timestamp, UTC)
+        return self.origin_time()
+
     def origin_time(self) -> datetime:
         """Returns the event's earliest known time. A replay has a new timestamp, and the old one in a header."""
         times = [datetime.now(UTC)]
@@ -136,6 +152,12 @@ class Record:
                 with suppress(ValueError, OverflowError):
                     times.append(datetime.fromisoformat(match[0]).astimezone(UTC))
         return max(min(times), datetime.fromtimestamp(0, UTC))
+
+
+def sourced_id(source: str, event_id: str) -> str:
+    """A CloudEvent's id is unique only within its source, which is a URI and so has no space."""
+    joined = f"{source} {event_id}"
+    return joined if len(joined.encode()) <= PARKED_ID_BYTES else _hashed(joined.encode())
 
 
 def _number(text: str, otherwise: int) -> int:

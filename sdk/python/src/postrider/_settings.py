@@ -2,7 +2,9 @@
 
 import logging
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Literal
+
+Start = Literal["earliest", "latest"]
 
 # A dead letter has more headers than its original, and may compress worse.
 DEAD_LETTER_BYTES = 16 << 20
@@ -68,6 +70,19 @@ def fetcher_settings(user: Mapping[str, Any], group: str) -> dict[str, Any]:
         **_without(user, *_OF_MEMBERS, *_OF_PRODUCERS, *_OF_ANY_PRODUCER),
         **_fixed(group),
     }
+
+
+def starts_at_latest(user: Mapping[str, Any], start: Start | None) -> bool:
+    """A dict that the service's other clients share does not show what is meant for this one."""
+    if start not in ("earliest", "latest", None):
+        raise ValueError(f'start is {start!r}; use "earliest" or "latest"')
+    reset = str(_without(user).get("auto.offset.reset")).lower()
+    if start is None and reset in ("latest", "largest", "end"):
+        raise ValueError(
+            f'auto.offset.reset is {reset}, which this consumer does not follow; pass start="latest" to skip what '
+            'a new group finds in its topics, or start="earliest" to apply it'
+        )
+    return start == "latest"
 
 
 def is_cooperative(user: Mapping[str, Any]) -> bool:

@@ -2,6 +2,8 @@ package io.github.postrider.spring;
 
 import io.github.postrider.spring.EventHandler.Event;
 import io.github.postrider.spring.Handlers.Handler;
+import java.lang.reflect.AnnotatedParameterizedType;
+import java.lang.reflect.AnnotatedType;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
@@ -19,6 +21,7 @@ import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.core.GenericTypeResolver;
 import org.springframework.core.MethodIntrospector;
 import org.springframework.core.MethodIntrospector.MetadataLookup;
+import org.springframework.core.MethodParameter;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.TransactionDefinition;
@@ -75,13 +78,17 @@ final class AnnotatedHandlers {
         boolean wantsEvent = parameter instanceof ParameterizedType generic && generic.getRawType() == Event.class;
         Type payload = wantsEvent ? ((ParameterizedType) parameter).getActualTypeArguments()[0] : parameter;
         Assert.state(payload != Event.class, () -> name + " must name the payload's type, as in Event<OrderCreated>");
-        Assert.state(payload != String.class && payload != byte[].class, () -> name + " takes a String or bytes, but "
-                + "payloads are decoded from JSON; take a record, or an Event<JsonNode>, which also has the raw value");
+        Assert.state(payload != String.class, () -> name + " takes a String, but payloads are decoded from JSON; "
+                + "take a record, or a byte[] for the value as it is");
+        AnnotatedType annotated = method.getAnnotatedParameterTypes()[0];
+        boolean nullable = wantsEvent && annotated instanceof AnnotatedParameterizedType generic
+                ? Beans.isNullable(generic.getAnnotatedActualTypeArguments()[0])
+                : Beans.isNullable(annotated) || new MethodParameter(method, 0).isOptional();
 
         // The call goes through the bean's proxy, so that its aspects apply.
         Method invocable = AopUtils.selectInvocableMethod(method, bean.getClass());
         ReflectionUtils.makeAccessible(invocable);
-        return new Handler(eventType, payload, event -> {
+        return Handler.of(eventType, payload, nullable, event -> {
             try {
                 invocable.invoke(bean, wantsEvent ? event : event.payload());
             } catch (InvocationTargetException e) {

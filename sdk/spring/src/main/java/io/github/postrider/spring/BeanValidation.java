@@ -9,14 +9,17 @@ import org.springframework.beans.factory.BeanFactory;
 final class BeanValidation {
     private BeanValidation() {}
 
-    static Consumer<Object> of(BeanFactory beans) {
+    static Consumer<Reader.Payload> of(BeanFactory beans) {
         var validators = beans.getBeanProvider(Validator.class);
         Validator validator = validators.getIfUnique(() -> validators.orderedStream().findFirst().orElse(null));
         return payload -> {
-            var violations = validator == null ? null : validator.validate(payload);
+            var violations = validator == null ? null : validator.validate(payload.value());
             if (violations != null && !violations.isEmpty()) {
-                throw new Failure(Failure.Kind.UNDECODABLE, "the payload is invalid",
-                        new ConstraintViolationException(violations));
+                // A message can quote the value, and a deeper path can have a map's keys.
+                throw payload.isSecret() ? Failure.undecodable("the payload is invalid at "
+                        + violations.iterator().next().getPropertyPath().iterator().next().getName())
+                        : new Failure(Failure.Kind.UNDECODABLE, "the payload is invalid",
+                                new ConstraintViolationException(violations));
             }
         };
     }

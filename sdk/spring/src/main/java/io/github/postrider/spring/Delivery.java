@@ -11,7 +11,9 @@ import java.util.Arrays;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.common.TopicPartition;
 import org.slf4j.spi.LoggingEventBuilder;
@@ -21,6 +23,7 @@ final class Delivery {
     /** A record that was given up is copied before its parked row is inserted, or a crash could lose the event. */
     enum Step { ATTEMPT, COPY, COPYING, PARK }
 
+    static final String[] TYPE_HEADERS = {"event_type", "ce_type", "eventType"};
     static final int PARKED_ID_BYTES = 255;
     static final int PARKED_KEY_CHARACTERS = 191;
     private static final Pattern TIME = Pattern.compile("\\d{4}-\\d\\d-\\d\\dT[\\d:.]+(Z|[+-]\\d\\d:\\d\\d)");
@@ -36,12 +39,17 @@ final class Delivery {
     final long size;
     /** It is null for a replay. */
     final Track track;
-    // These two are null if they are missing or unusable.
-    final String id;
-    final String type;
+    // These two are null if they are missing or unusable. Until a worker has identified it, they come from headers.
+    volatile String id;
+    volatile String type;
 
     // Only the worker that has the record changes these, and the backlog's lock hands them to the next one.
     Step step = Step.ATTEMPT;
+    /** The id for which its fields are encrypted, or null until it has been identified. */
+    String publishedId;
+    /** Its CloudEvents id, if its id also has the source. */
+    String bareId;
+    Failure unidentified;
     Long began;
     long retryAt;
     int attempts;
@@ -75,17 +83,40 @@ final class Delivery {
         replayed = record.topic().equals(replayTopic);
         originTopic = Objects.requireNonNullElse(earlier("postrider_dead_topic"), record.topic());
         String named = header("event_id", "id", "ce_id");
-        // The Go consumer may have found the id in the payload.
-        if (named == null && replayed && !positionId().equals(earlier("postrider_dead_event_id"))) {
-            named = earlier("postrider_dead_event_id");
+        String known = earlier("postrider_dead_event_id");
+        // The id may have come from the value, which a discard lacks.
+        if (known != null && (named == null || isDiscard()) && !positionId().equals(known)) {
+            named = known;
         }
-        id = named != null && named.indexOf(0) < 0 && named.codePointCount(0, named.length()) <= 255 ? named : null;
-        type = header("event_type", "ce_type", "eventType");
+        name(Objects.toString(named, ""), Objects.toString(header(TYPE_HEADERS), ""));
         long bytes = OVERHEAD_BYTES + length(record.key()) + length(record.value());
         for (var header : record.headers()) {
             bytes += HEADER_OVERHEAD_BYTES + header.key().length() + length(header.value());
         }
         size = bytes;
+    }
+
+    void name(String eventId, String eventType) {
+        boolean fits = eventId.indexOf(0) < 0 && eventId.codePointCount(0, eventId.length()) <= 255;
+        id = fits && !eventId.isEmpty() ? eventId : null;
+        type = eventType.isEmpty() ? null : eventType;
+    }
+
+    /** Returns the record as it was before any replay, with this value. */
+    ConsumerRecord<byte[], byte[]> original(byte[] value) {
+        return new ConsumerRecord<>(originTopic, originPartition(), originOffset(), time().toEpochMilli(),
+                record.timestampType(), record.serializedKeySize(), value == null ? -1 : value.length, record.key(),
+                value, record.headers(), Optional.empty());
+    }
+
+    /** Returns the original record's timestamp, or the present if it has none. */
+    Instant time() {
+        return replayed || record.timestamp() < 0 ? originTime() : Instant.ofEpochMilli(record.timestamp());
+    }
+
+    boolean hasHeader(String name) {
+        var header = record.headers().lastHeader(name);
+        return header != null && length(header.value()) > 0;
     }
 
     /** Returns the first of these headers that is not empty, or null if there is none or it is not UTF-8. */
@@ -122,8 +153,11 @@ final class Delivery {
         return number != null && number.matches("\\d{1,18}") ? Long.parseLong(number) : record.offset();
     }
 
+    /** A replay keeps the id under which it was parked, even if the consumer would now find another. */
     String parkedId() {
-        return id != null && id.getBytes(UTF_8).length <= PARKED_ID_BYTES ? id : positionId();
+        return Stream.of(earlier("postrider_dead_event_id"), id)
+                .filter(it -> it != null && it.indexOf(0) < 0 && it.getBytes(UTF_8).length <= PARKED_ID_BYTES)
+                .findFirst().orElseGet(this::positionId);
     }
 
     /** Returns the key as inbox_parked holds it, or null if there is none. */

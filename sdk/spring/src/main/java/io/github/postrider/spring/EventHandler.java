@@ -1,5 +1,6 @@
 package io.github.postrider.spring;
 
+import java.time.Instant;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 
 /**
@@ -13,8 +14,15 @@ import org.apache.kafka.clients.consumer.ConsumerRecord;
  * that transaction, such as an HTTP call, {@code @Async} or {@code REQUIRES_NEW}, can happen again.
  */
 public record EventHandler<T>(String type, Class<T> payloadType, Action<T> action) {
-    /** The payload is decoded from JSON, has passed Bean Validation if the service has that, and is never null. */
-    public record Event<T>(String id, T payload, ConsumerRecord<byte[], byte[]> record) {}
+    /**
+     * What a handler receives. A replayed dead letter has the topic, partition, offset and time of its original.
+     *
+     * @param payload it has passed Bean Validation if the service has that, and is null only if it is marked Nullable
+     * @param time the record's timestamp
+     * @param attempt a restart, a rebalance or a replay begins again at 1
+     */
+    public record Event<T>(String id, T payload, ConsumerRecord<byte[], byte[]> record, String type, String topic,
+            int partition, long offset, Instant time, int attempt) {}
 
     @FunctionalInterface
     public interface Action<T> {

@@ -86,6 +86,10 @@ final class Failure extends RuntimeException {
         };
     }
 
+    static Failure undecodable(String message) {
+        return new Failure(Kind.UNDECODABLE, message);
+    }
+
     static Failure disconnected(Throwable error) {
         return new Failure(Kind.DISCONNECTED, "the database connection was lost; if that repeats, the handler may "
                 + "outlast idle_in_transaction_session_timeout, wait_timeout or a time limit of its own", error);

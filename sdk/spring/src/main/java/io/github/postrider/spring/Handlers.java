@@ -1,5 +1,7 @@
 package io.github.postrider.spring;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.github.postrider.spring.EventHandler.Action;
 import io.github.postrider.spring.EventHandler.Event;
 import io.github.postrider.spring.Failure.Kind;
@@ -7,21 +9,48 @@ import java.io.IOException;
 import java.lang.reflect.Type;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
+import java.util.regex.Pattern;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.core.ResolvableType;
 import org.springframework.util.Assert;
 
 /** Decodes an event and calls the handler of its type. */
 final class Handlers implements SmartInitializingSingleton {
-    record Handler(String type, Type payloadType, Action<Object> action) {}
+    /** The payload's type is that inside an Optional, if the handler takes one. */
+    record Handler(String type, Type payloadType, Tombstone tombstone, Action<Object> action) {
+        static Handler of(String type, Type declared, boolean nullable, Action<Object> action) {
+            var resolved = ResolvableType.forType(declared);
+            if (resolved.toClass() == Optional.class) {
+                Type inner = resolved.getGeneric(0).resolve() == null ? Object.class : resolved.getGeneric(0).getType();
+                return new Handler(type, inner, Tombstone.EMPTY, action);
+            }
+            return new Handler(type, declared, nullable || declared == Void.class ? Tombstone.NULL : null, action);
+        }
+    }
+
+    /** What a handler that has asked for tombstones gets. */
+    enum Tombstone { NULL, EMPTY }
+
+    private static final Logger log = LoggerFactory.getLogger(Handlers.class);
+    private static final String OTHERS = "*";
+    private static final int MAX_LOGGED_TYPES = 100;
+    private static final Pattern NO_PAYLOADS = Pattern.compile("org\\.apache\\.kafka\\.clients\\.consumer\\.|"
+            + "org\\.springframework\\.messaging\\.Message\\b|" + Pattern.quote(Event.class.getName()));
 
     private final Map<String, Handler> byType = new HashMap<>();
+    private final Set<String> logged = ConcurrentHashMap.newKeySet();
     private final PostriderProperties properties;
     private final Json json;
     private final ConfigurableListableBeanFactory beans;
-    private Consumer<Object> validation = payload -> {};
+    private Consumer<Reader.Payload> validation = payload -> {};
+    private volatile Reader reader;
 
     Handlers(PostriderProperties properties, Json json, ConfigurableListableBeanFactory beans) {
         this.properties = properties;
@@ -36,21 +65,31 @@ final class Handlers implements SmartInitializingSingleton {
         AnnotatedHandlers.find(beans).forEach(this::add);
         if (!byType.isEmpty()) {
             json.require();
+            useKeys(null);
             if (Libraries.VALIDATION) {
                 validation = BeanValidation.of(beans);
             }
         }
     }
 
+    /** Only a consumer reads the key file, so a test or a replica that only writes need not have it. */
+    void useKeys(String file) {
+        reader = new Reader(json, beans.getBeanProvider(EventDecoder.class).getIfAvailable(),
+                file == null || file.isEmpty() ? null : new Keys(file, json));
+    }
+
     @SuppressWarnings("unchecked") // The payload is decoded as the bean's own type.
     private static Handler handlerOf(EventHandler<?> bean) {
-        return new Handler(bean.type(), bean.payloadType(), (Action<Object>) bean.action());
+        return Handler.of(bean.type(), bean.payloadType(), false, (Action<Object>) bean.action());
     }
 
     private void add(Handler handler) {
         String type = handler.type();
         Assert.state(type != null && !type.isBlank(), "a handler has no event type; name one");
         Assert.state(Libraries.KAFKA, () -> type + " has a handler, but " + PostriderConsumer.NO_KAFKA);
+        Assert.state(!NO_PAYLOADS.matcher(handler.payloadType().getTypeName()).find(), () -> "the handler of " + type
+                + " takes a " + handler.payloadType().getTypeName() + ", but it gets one event at a time, and batches "
+                + "are not supported; take the payload, or an Event of it, which also has the record");
         Assert.state(!properties.ignoredTypes().contains(type),
                 () -> type + " is both handled and ignored; remove it from postrider.ignored-types");
         Assert.state(byType.put(type, handler) == null, () -> type + " has two handlers; merge them into one");
@@ -60,30 +99,52 @@ final class Handlers implements SmartInitializingSingleton {
         return byType.keySet();
     }
 
+    /** It names each type that only the star covers once, because a misspelled handler would look the same. */
+    boolean ignores(String type, Set<String> ignored) {
+        if (ignored.contains(type) || !ignored.contains(OTHERS) || byType.containsKey(type)) {
+            return ignored.contains(type);
+        }
+        String name = Delivery.printable(type.substring(0, Math.min(type.length(), 255)));
+        if (logged.size() < MAX_LOGGED_TYPES && logged.add(name)) {
+            log.warn("the type {} has no handler, so its events are passed over", name);
+        }
+        return true;
+    }
+
+    void identify(Delivery delivery) {
+        reader.identify(delivery);
+    }
+
     void handle(Delivery delivery) throws Exception {
         if (delivery.type == null) {
-            throw new Failure(Kind.UNDECODABLE, "the record has no type; set its event_type header");
+            throw Failure.undecodable("the record has no type; set its event_type header, or declare an EventDecoder");
         }
         Handler handler = byType.get(delivery.type);
         if (handler == null) {
             throw new Failure(Kind.UNKNOWN_TYPE, "no handler for type " + Delivery.printable(delivery.type)
                     + "; add one, or list it in postrider.ignored-types");
         }
-        Object payload = decode(delivery.record.value(), handler.payloadType());
-        handler.action().apply(new Event<>(delivery.id, payload, delivery.record));
+        handler.action().apply(new Event<>(delivery.id, payload(delivery, handler), delivery.record, delivery.type,
+                delivery.originTopic, delivery.originPartition(), delivery.originOffset(), delivery.time(),
+                Math.max(delivery.attempts, 1)));
     }
 
-    private Object decode(byte[] value, Type type) {
-        Object payload;
-        try {
-            payload = value == null ? null : json.read(value, type);
-        } catch (IOException e) {
-            throw new Failure(Kind.UNDECODABLE, "the payload cannot be decoded", e);
+    private Object payload(Delivery delivery, Handler handler) throws Exception {
+        Reader.Payload payload = reader.read(delivery, handler.payloadType());
+        if (payload.value() != null) {
+            validation.accept(payload);
+        } else if (handler.tombstone() == null) {
+            return withoutFields(handler.payloadType());
         }
-        if (payload == null) {
-            throw new Failure(Kind.UNDECODABLE, "the payload is null");
+        return handler.tombstone() == Tombstone.EMPTY ? Optional.ofNullable(payload.value()) : payload.value();
+    }
+
+    private Object withoutFields(Type type) throws IOException {
+        Layout layout = json.layout(type, null);
+        if (layout.kind() != Layout.Kind.BEAN || !layout.properties().isEmpty() || !Beans.hasNoFields(layout.type())) {
+            throw Failure.undecodable("the event is a tombstone, whose payload is null; to receive those, "
+                    + "take an Optional or a @Nullable parameter");
         }
-        validation.accept(payload);
-        return payload;
+        return json.read("{}".getBytes(UTF_8), type);
     }
 }

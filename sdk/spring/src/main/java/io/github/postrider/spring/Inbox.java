@@ -66,6 +66,7 @@ final class Inbox {
             requireUnheld(delivery);
             describeOutboxes();
             Standing standing = parked.lookUp(delivery);
+            findBareId(delivery);
             // Only its replay may apply a parked event.
             return standing.parked() && !delivery.replayed ? Outcome.PARKED : inTransaction(delivery, standing);
         } catch (RuntimeException | Error e) {
@@ -97,8 +98,20 @@ final class Inbox {
         }
     }
 
+    void identify(Delivery delivery) {
+        handlers.identify(delivery);
+    }
+
     boolean isIgnored(Delivery delivery) {
-        return !delivery.isDiscard() && delivery.type != null && properties.ignoredTypes().contains(delivery.type);
+        String type = delivery.type;
+        return !delivery.isDiscard() && type != null && handlers.ignores(type, properties.ignoredTypes());
+    }
+
+    /** A CloudEvent that was stored without its source is a duplicate too. The read must not start the snapshot. */
+    private void findBareId(Delivery delivery) {
+        if (delivery.bareId != null && apart(sql -> table(sql).has(delivery.bareId))) {
+            delivery.id = delivery.bareId;
+        }
     }
 
     /** MySQL's catalog would start the snapshot of the first handler that writes an event, so it is read before. */
@@ -205,7 +218,8 @@ final class Inbox {
                 return discard(sql, delivery);
             }
             if (delivery.id == null) {
-                throw new Failure(Kind.NO_ID, "the record has no usable id; set event_id to at most 255 characters");
+                throw delivery.unidentified != null ? delivery.unidentified : new Failure(Kind.NO_ID, "the record has "
+                        + "no usable id; set event_id to at most 255 characters, or declare an EventDecoder");
             }
             Instant row = table(sql).insert(delivery.id, delivery.isInherited() || delivery.attempts > 1);
             if (row == null && isUnfinished(sql, delivery)) {

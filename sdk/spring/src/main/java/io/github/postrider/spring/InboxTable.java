@@ -48,6 +48,11 @@ record InboxTable(Sql sql, String group) {
         return time("SELECT processed_at FROM inbox_events WHERE consumer_group = ? AND event_id = ?", group, id);
     }
 
+    boolean has(String id) throws SQLException {
+        return !sql.texts("SELECT event_id FROM inbox_events WHERE consumer_group = ? AND event_id = ?", group, id)
+                .isEmpty();
+    }
+
     /** Returns the time up to which rows may have been pruned, or null. */
     Instant horizon() throws SQLException {
         if (!sql.database().isMySqlOrMariaDb()) {

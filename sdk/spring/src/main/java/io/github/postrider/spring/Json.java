@@ -6,10 +6,12 @@ import java.io.IOException;
 import java.lang.reflect.Type;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Predicate;
 import org.springframework.beans.factory.BeanFactoryUtils;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.context.ApplicationContext;
+import org.springframework.core.NestedExceptionUtils;
 import org.springframework.util.Assert;
 import org.springframework.util.function.SingletonSupplier;
 
@@ -21,11 +23,36 @@ final class Json {
         /** Refuses trailing text, and 19.99 for an integer, which Jackson would read as 19. */
         Object read(byte[] json, Type type) throws IOException;
 
-        /** Returns the package of the other Jackson's tree, which this one would write as a bean with flags. */
-        String foreignNodes();
+        /** Returns the payload's member in which read has failed, or null. */
+        String failedField(IOException error);
+
+        /** Returns maps, lists and scalars, whatever the service's settings. */
+        Object tree(byte[] json) throws IOException;
+
+        /** Returns the JSON of an object's members, in order. */
+        Map<String, byte[]> members(byte[] json) throws IOException;
+
+        /** The id is null, or names one of the type's subtypes. */
+        Layout layout(Type type, String typeId) throws IOException;
     }
 
+    /** A value would not be in the JSON. */
+    static final class Loss extends IllegalArgumentException {
+        private static final long serialVersionUID = 1;
+
+        Loss(String pointer, Object value, String reason) {
+            // An index is that of the last item that was written, so it would mislead.
+            super("payload" + pointer.replaceAll("/\\d+(?=/|$)", "").replace('/', '.') + ", a "
+                    + value.getClass().getName() + ", " + reason);
+        }
+    }
+
+    private record Subtype(Type type, String id) {}
+
+    private static final int MAX_LAYOUTS = 10_000;
+
     private final SingletonSupplier<Optional<Mapper>> mapper;
+    private final Map<Subtype, Layout> layouts = new ConcurrentHashMap<>();
 
     /** The mapper is looked up on first use, because an entity listener needs the outbox before most beans exist. */
     Json(ApplicationContext context) {
@@ -59,11 +86,12 @@ final class Json {
 
     byte[] write(Object value) {
         Mapper found = require();
-        Assert.isTrue(value == null || !value.getClass().getName().startsWith(found.foreignNodes()),
-                "this JsonNode is of another Jackson version than the service's mapper; pass its bytes instead");
         try {
             return found.write(value);
         } catch (IOException e) {
+            if (NestedExceptionUtils.getMostSpecificCause(e) instanceof Loss loss) {
+                throw loss;
+            }
             throw new IllegalArgumentException("cannot write a " + value.getClass().getName() + " as JSON", e);
         }
     }
@@ -74,6 +102,48 @@ final class Json {
 
     Object read(byte[] json, Type type) throws IOException {
         return require().read(json, type);
+    }
+
+    /** Returns null unless the value is JSON. */
+    Object tree(byte[] json) {
+        try {
+            return json == null || mapper.obtain().isEmpty() ? null : require().tree(json);
+        } catch (IOException e) {
+            return null;
+        }
+    }
+
+    /** Returns the content of a string or the digits of an integer, and otherwise nothing. */
+    String string(byte[] json) {
+        Object value = tree(json);
+        String text = value instanceof String || value instanceof Number ? value.toString() : "";
+        return UTF_8.newEncoder().canEncode(text) ? text : "";
+    }
+
+    /** Returns nothing unless the value is a JSON object in UTF-8, in which alone Jackson knows the bytes' offsets. */
+    Map<String, byte[]> members(byte[] json) {
+        try {
+            return json == null || mapper.obtain().isEmpty() ? Map.of() : require().members(json);
+        } catch (IOException | IndexOutOfBoundsException | IllegalArgumentException e) {
+            return Map.of();
+        }
+    }
+
+    /** An id that names no subtype is not remembered, because it comes from a record. Reading reports it. */
+    Layout layout(Type type, String typeId) {
+        var key = new Subtype(type, typeId);
+        Layout layout = layouts.get(key);
+        if (layout == null) {
+            try {
+                layout = require().layout(type, typeId);
+            } catch (IOException | RuntimeException e) {
+                layout = Layout.of(Layout.Kind.OTHER, Void.class);
+            }
+            if (typeId == null || layout.kind() == Layout.Kind.BEAN && layouts.size() < MAX_LAYOUTS) {
+                layouts.put(key, layout);
+            }
+        }
+        return layout;
     }
 
     /** Without a mapper, the database has to decide. */

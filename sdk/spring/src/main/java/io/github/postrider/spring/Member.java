@@ -46,6 +46,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     private final Intake intake;
     private final Positions positions;
     private final Duration maxPollInterval;
+    private final Latest latest;
     private final Map<TopicPartition, OffsetAndMetadata> committed = new HashMap<>();
     private long lastCommit = System.nanoTime();
     private boolean subscribed;
@@ -57,7 +58,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     private volatile boolean connected = true;
 
     Member(Consumer<byte[], byte[]> consumer, PostriderProperties properties, Backlog backlog, Parked parked,
-            Intake intake, Positions positions, Duration maxPollInterval) {
+            Intake intake, Positions positions, Duration maxPollInterval, Latest latest) {
         this.consumer = consumer;
         this.properties = properties;
         this.backlog = backlog;
@@ -65,6 +66,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
         this.intake = intake;
         this.positions = positions;
         this.maxPollInterval = maxPollInterval;
+        this.latest = latest;
     }
 
     /** Says why the member has no partitions or cannot fetch, or returns null. Any thread may ask. */
@@ -200,6 +202,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
 
     @Override
     public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
+        latest.commit(consumer);
         membership = null;
         partitions.forEach(partition -> parked.forget(partition.topic()));
         partitions.stream().filter(it -> !it.topic().equals(properties.replayTopic())).forEach(positions::add);

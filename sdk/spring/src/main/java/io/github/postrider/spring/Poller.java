@@ -11,6 +11,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CountDownLatch;
@@ -47,6 +48,7 @@ final class Poller {
     private final CountDownLatch stopping = new CountDownLatch(1);
     private final Rounds rounds;
     private final Gaps gaps;
+    private final Latest latest = new Latest();
     private boolean singly;
     private volatile Duration leaving = LEAVING;
     private volatile Member member;
@@ -166,7 +168,7 @@ final class Poller {
         if (refusal != null && refusal.getCause() instanceof RetriableException) {
             throw refusal;
         }
-        awaitGrants();
+        Set<String> knownStreams = awaitGrants();
         try (var logs = new Logs(Admin.create(kafka.observer()), properties.group())) {
             var client = new KafkaConsumer<>(kafka.consumer(singly ? 1 : Intake.POLL_RECORDS),
                     new Intake.Bytes(), new Intake.Bytes());
@@ -175,7 +177,10 @@ final class Poller {
             inbox.onOutage = positions::onOutage;
             Runnable unbind = metrics.bind(client);
             try (var joined = new Member(client, properties, backlog, inbox.parked, intake, positions,
-                    kafka.maxPollInterval())) {
+                    kafka.maxPollInterval(), latest)) {
+                if (properties.start() == PostriderProperties.Start.LATEST) {
+                    latest.findEnds(client, properties.topics(), knownStreams);
+                }
                 member = joined;
                 poll(joined);
                 joined.finish(leaving);
@@ -189,7 +194,7 @@ final class Poller {
     }
 
     /** A database that hangs must not keep this thread, and so the JVM, from ending. */
-    private void awaitGrants() throws InterruptedException {
+    private Set<String> awaitGrants() throws InterruptedException {
         var checked = rounds.checkGrants();
         while (!checked.isDone()) {
             if (stopping.await(10, MILLISECONDS)) {
@@ -197,7 +202,7 @@ final class Poller {
             }
         }
         try {
-            checked.join();
+            return checked.join();
         } catch (CompletionException e) {
             throw e.getCause() instanceof Failure failure ? failure : e;
         }

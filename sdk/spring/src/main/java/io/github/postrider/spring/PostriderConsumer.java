@@ -86,7 +86,8 @@ public final class PostriderConsumer implements SmartLifecycle {
         Assert.state(concurrency > 0, "spring.kafka.listener.concurrency must be at least 1");
         var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers,
                 context.getBeanProvider(Outbox.class).stream().toList());
-        var kafka = KafkaSettings.of(context, properties.group());
+        var kafka = KafkaSettings.of(context, properties);
+        handlers.useKeys(properties.keyFile());
         shutdownTimeout = Binder.get(context.getEnvironment())
                 .bind("spring.lifecycle.timeout-per-shutdown-phase", Duration.class).orElse(Duration.ofSeconds(30));
         if (metrics == null) {

@@ -16,7 +16,8 @@ import java.lang.annotation.Target;
  *
  * The method returns void, and takes the payload or an {@link EventHandler.Event} of it. It runs in the transaction
  * that records the event in the inbox, so its changes commit once. Any exception rolls back. Throw
- * {@link PermanentException} if a retry cannot help.
+ * {@link PermanentException} if a retry cannot help. An Optional or Nullable payload also gets tombstones, and a
+ * {@code byte[]} gets the value undecoded.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)

@@ -1,5 +1,7 @@
 package io.github.postrider.spring;
 
+import static java.util.stream.Collectors.toSet;
+
 import io.github.postrider.spring.Position.Row;
 import io.github.postrider.spring.PositionTable.Rise;
 import java.sql.Connection;
@@ -36,8 +38,13 @@ final class Rounds implements AutoCloseable {
         this.properties = properties;
     }
 
-    CompletableFuture<Void> checkGrants() {
-        return submit(sql -> Grants.check(sql, !properties.continueOnLoss()));
+    /** Returns the streams of which the database has positions. */
+    CompletableFuture<Set<String>> checkGrants() {
+        return submit(sql -> {
+            Grants.check(sql, !properties.continueOnLoss());
+            return properties.continueOnLoss() ? Set.of()
+                    : new PositionTable(sql, properties.group()).read().keySet().stream().map(Row::stream).collect(toSet());
+        });
     }
 
     /** Raises the rows of the running partitions, and prepares those of the starting ones. */

@@ -26,7 +26,7 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
         var delivery = new Delivery(recordOf(row), null);
         // A consumer that holds looks for no parked keys, of which a test has none.
         var properties = new PostriderProperties(group, Set.of("test"), false, Set.of(), OnFailure.HOLD,
-                Duration.ZERO, Duration.ZERO, false, null);
+                Duration.ZERO, Duration.ZERO, false, null, null, null);
         var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers, List.of());
         try {
             return context.getBean(Tracing.class).continuing(delivery, group, () ->

@@ -53,6 +53,7 @@ record Worker(PostriderProperties properties, Backlog backlog, Inbox inbox, Trac
                 announce(delivery, delivery.failure);
                 return null;
             }
+            inbox.identify(delivery);
             boolean traced = delivery.id != null && !delivery.isDiscard() && !inbox.isIgnored(delivery);
             Outcome outcome = traced ? tracing.continuing(delivery, properties.group(), () -> inbox.apply(delivery))
                     : inbox.apply(delivery);

@@ -250,7 +250,7 @@ class PositionsTest extends OnKafka {
         consumer.stop();
         send(0, "unhandled");
         var properties = service.bean(PostriderProperties.class);
-        var kafka = KafkaSettings.of(service.context(), topic);
+        var kafka = KafkaSettings.of(service.context(), service.bean(PostriderProperties.class));
         var refused = new AtomicInteger();
         Consumer<byte[], byte[]> client = refusing(new KafkaConsumer<>(kafka.consumer()), limit, refused);
         var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
@@ -261,7 +261,7 @@ class PositionsTest extends OnKafka {
                 var rounds = new Rounds(service.bean(DataSource.class), properties);
                 var member = new Member(client, properties, backlog, parked, intake,
                         new Positions(properties, intake, backlog, parked, logs, rounds, new Gaps(topic)),
-                        Duration.ofDays(1))) {
+                        Duration.ofDays(1), new Latest())) {
             await(() -> {
                 member.step();
                 return refused.get() > 0 && committed(0) == 2;

@@ -103,7 +103,7 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
 
     static PostriderProperties properties(OnFailure onFailure) {
         return new PostriderProperties("group", Set.of("events"), false, Set.of(), onFailure,
-                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null);
+                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null, null, null);
     }
 
     static Delivery delivery(String id, String type, String payload) {

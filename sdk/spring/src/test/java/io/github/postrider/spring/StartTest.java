@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -51,6 +52,11 @@ class StartTest {
     static class TakesText {
         @PostriderHandler("Created")
         void on(Event<String> event) {}
+    }
+
+    static class TakesRecords {
+        @PostriderHandler("Created")
+        void on(List<ConsumerRecord<String, String>> records) {}
     }
 
     static class Asynchronous {
@@ -130,6 +136,9 @@ class StartTest {
         return Stream.of(
                 Arguments.of(TwoParameters.class, "", "take only the payload"),
                 Arguments.of(TakesText.class, "", "take a record"),
+                Arguments.of(TakesRecords.class, "", "batches are not supported"),
+                Arguments.of(Script.class, "postrider.ignored-types=Order*", "takes no patterns"),
+                Arguments.of(Script.class, "postrider.key-file=missing.json", "cannot read postrider.key-file"),
                 Arguments.of(Asynchronous.class, "", "is @Async"),
                 Arguments.of(OwnTransaction.class, "", "would leave the inbox's transaction"),
                 Arguments.of(BehindItsProxy.class, "", "neither private nor final"),
@@ -220,7 +229,7 @@ class StartTest {
 
     private static KafkaSettings settings(String... properties) {
         try (var context = start(Script.class, List.of("spring.kafka.bootstrap-servers=127.0.0.1:1"), properties)) {
-            return KafkaSettings.of(context, "points");
+            return KafkaSettings.of(context, Service.properties(null));
         }
     }
 

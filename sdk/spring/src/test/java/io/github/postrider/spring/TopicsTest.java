@@ -62,7 +62,7 @@ class TopicsTest {
 
     private void create(ApiException refusal) throws Exception {
         var properties = new PostriderProperties(Servers.uniqueName(), Set.of("unused"), false, Set.of(), null,
-                Duration.ZERO, Duration.ZERO, false, null);
+                Duration.ZERO, Duration.ZERO, false, null, null, null);
         try (Admin real = Admin.create(Map.of("bootstrap.servers", Servers.variable("POSTRIDER_TEST_KAFKA")))) {
             var hosted = (Admin) Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {Admin.class},
                     (proxy, method, arguments) -> {

@@ -94,17 +94,6 @@ class ValuesTest {
     }
 
     @Test
-    void treeOfTheOtherJacksonIsRefused() {
-        var service = Service.shared(Database.POSTGRES);
-        Object tree3 = tools.jackson.databind.node.JsonNodeFactory.instance.objectNode().put("a", 1);
-        if (service.bean(Json.class).require() instanceof Jackson3) {
-            assertThat(service.bean(Json.class).text(tree3)).isEqualTo("{\"a\":1}");
-        } else {
-            assertThatIllegalArgumentException().isThrownBy(() -> service.bean(Json.class).text(tree3));
-        }
-    }
-
-    @Test
     void namesOfTablesAndColumnsCannotCarrySql() {
         Outbox outbox = Service.shared(Database.POSTGRES).outbox();
         assertThatIllegalArgumentException().isThrownBy(() -> outbox.withTable("t; DROP TABLE accounts"));

@@ -1,0 +1,158 @@
+"""What a handler's type reads at each place of a payload, from pydantic's core schema. A union's choices are merged."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+Schema = Mapping[str, Any]
+
+_NONE: Schema = {"type": "none"}
+_ANY: Schema = {"type": "any"}
+_DICT: Schema = {"type": "dict"}
+_OBJECTS = ("model-fields", "dataclass-args", "typed-dict")
+_TRANSPARENT = {"lax-or-strict": "lax_schema", "json-or-python": "json_schema", "call": "arguments_schema"}
+_INNER_SEPARATORS = re.compile(r"(?<=.)[_. -](?=.)")
+
+
+def spelling(name: str) -> str:
+    """A leading separator, as in _id, makes another name."""
+    return _INNER_SEPARATORS.sub("", name).lower()
+
+
+@dataclass(frozen=True)
+class Default:
+    """A field that pydantic would silently fill if its member were missing."""
+
+    label: str
+    reads: frozenset[str]
+    written: str
+    spellings: frozenset[str]
+
+
+@dataclass(eq=False)
+class Shape:
+    kinds: set[str] = field(default_factory=set)
+    members: dict[str, Shape] = field(default_factory=dict)
+    items: Shape | None = None  # These are a list's items, or a dict's values.
+    defaults: list[Default] = field(default_factory=list)
+    computed: set[str] = field(default_factory=set)  # The type writes these members, and would refuse them.
+    has_validator: bool = False  # The user's code sees the JSON first, and may rename its members.
+    matters: bool = False  # pydantic alone could misread something here or below.
+
+    @property
+    def has_no_fields(self) -> bool:
+        return bool(self.kinds) and self.kinds <= set(_OBJECTS) and not self.members
+
+
+@dataclass(frozen=True)
+class _Place:
+    schema: Schema
+    config: Schema
+    owner: str = "payload"
+    has_validator: bool = False
+
+
+def shape_of(schema: Schema) -> Shape:
+    """Fails for a type that would get other values than were written."""
+    builder = _Builder()
+    root = builder.shape([_Place(schema, {})])
+    shapes = builder.shapes.values()
+    for shape in shapes:
+        shape.matters = bool(shape.defaults or shape.computed or shape.kinds & {"decimal", "json"})
+    while above := [
+        s for s in shapes if not s.matters and any(i and i.matters for i in (s.items, *s.members.values()))
+    ]:
+        for shape in above:
+            shape.matters = True
+    return root
+
+
+class _Builder:
+    def __init__(self) -> None:
+        self.shapes: dict[frozenset[tuple[int, bool]], Shape] = {}
+        self._definitions: dict[str, Schema] = {}
+
+    def shape(self, places: list[_Place]) -> Shape:
+        leaves = [leaf for place in places for leaf in self._leaves(place, ())]
+        if known := self.shapes.get(key := frozenset((id(leaf.schema), leaf.has_validator) for leaf in leaves)):
+            return known
+        shape = self.shapes[key] = Shape({leaf.schema["type"] for leaf in leaves})
+        shape.has_validator = any(leaf.has_validator for leaf in leaves)
+        members: dict[str, list[_Place]] = defaultdict(list)
+        items = []
+        for leaf in leaves:
+            if leaf.schema["type"] in _OBJECTS:
+                _add_fields(shape, leaf, members)
+            else:
+                items += [replace(leaf, schema=item) for item in _item_schemas(leaf.schema)]
+        shape.members = {name: self.shape(found) for name, found in members.items()}
+        shape.computed -= members.keys()
+        shape.items = self.shape(items) if items else None
+        return shape
+
+    def _leaves(self, place: _Place, refs: tuple[str, ...]) -> Iterator[_Place]:
+        """Yields the schemas that decide which JSON is taken."""
+        schema, kind = place.schema, place.schema["type"]
+        self._definitions |= {each["ref"]: each for each in schema.get("definitions", ())}
+        if kind in ("model", "dataclass", "typed-dict"):
+            owner = getattr(schema.get("cls"), "__name__", place.owner)
+            place = replace(place, config=schema.get("config", place.config), owner=owner)
+        if kind in ("function-before", "function-wrap", "function-plain") or schema.get("custom_init"):
+            place = replace(place, has_validator=True)
+        _check(place)
+        if kind == "nullable":
+            yield replace(place, schema=_NONE)
+        if kind == "definition-ref":
+            ref, refs = schema["schema_ref"], (*refs, schema["schema_ref"])
+            inner = [self._definitions.get(ref, _ANY)] if refs.count(ref) == 1 else []
+        elif kind in ("union", "tagged-union"):
+            choices = schema["choices"].values() if kind == "tagged-union" else schema["choices"]
+            inner = [choice[0] if isinstance(choice, tuple) else choice for choice in choices]
+        elif kind == "chain":
+            inner = schema["steps"][:1]
+        elif kind != "json" and (key := _TRANSPARENT.get(kind, "schema")) in schema:
+            inner = [schema[key]]
+        else:
+            inner = []
+            yield place
+        for each in inner:
+            yield from self._leaves(replace(place, schema=each), refs)
+
+
+def _check(place: _Place) -> None:
+    if getattr(place.schema.get("cls"), "model_config", {}).get("table"):
+        raise TypeError(f"{place.owner} is a table, which SQLModel does not validate; use a model without table=True")
+    written, read = (place.config.get(name, "utf8") for name in ("ser_json_bytes", "val_json_bytes"))
+    if place.schema["type"] == "bytes" and written != "utf8" and read == "utf8" and not place.has_validator:
+        raise TypeError(f"{place.owner} writes bytes as {written}, but would not decode them; set val_json_bytes too")
+
+
+def _item_schemas(schema: Schema) -> list[Schema]:
+    if named := schema.get("arguments_schema") or schema.get("fields"):  # It is a named tuple.
+        return [each["schema"] for each in named]
+    found = schema.get("items_schema") or schema.get("values_schema") or []
+    return found if isinstance(found, list) else [found]
+
+
+def _add_fields(shape: Shape, place: _Place, members: dict[str, list[_Place]]) -> None:
+    schema, config = place.schema, place.config
+    fields = schema["fields"] if isinstance(schema["fields"], dict) else {f["name"]: f for f in schema["fields"]}
+    for name, each in fields.items():
+        if not each.get("init", True):
+            continue
+        alias = each.get("validation_alias") if config.get("validate_by_alias", True) else None
+        paths = [] if not alias else [[alias]] if isinstance(alias, str) else alias
+        paths = [paths] if paths and not isinstance(paths[0], list) else paths
+        if not paths or config.get("populate_by_name") or config.get("validate_by_name"):
+            paths = [*paths, [name]]
+        for path in paths:
+            members[path[0]].append(replace(place, schema=each["schema"] if len(path) == 1 else _DICT))
+        if each["schema"]["type"] == "default" or not each.get("required", schema.get("total", True)):
+            reads, written = frozenset(path[0] for path in paths), each.get("serialization_alias", name)
+            shape.defaults.append(Default(f"{place.owner}.{name}", reads, written, frozenset(map(spelling, reads))))
+    if "forbid" in (schema.get("extra_behavior"), config.get("extra_fields_behavior")):
+        shape.computed |= {each.get("alias") or each["property_name"] for each in schema.get("computed_fields", ())}

@@ -1,0 +1,130 @@
+"""Walks a payload beside pydantic's dump of it, to find the values that its JSON would not keep."""
+
+import dataclasses
+import math
+from collections.abc import Iterator, Mapping
+from datetime import date, datetime
+from decimal import Decimal
+from functools import lru_cache
+from typing import Any, NamedTuple
+from uuid import UUID
+
+import sqlalchemy
+from pydantic import BaseModel, PlainSerializer, RootModel, WrapSerializer
+
+_SAFE = frozenset((str, int, bool, type(None), Decimal, UUID, datetime, date))
+
+
+class Finding(NamedTuple):
+    """A value that the caller must judge. The path has no "payload" yet."""
+
+    path: str
+    value: object
+    config: Mapping[str, Any] | None  # It is of the nearest model, or None if a serializer decides.
+
+
+class Unloaded(NamedTuple):
+    """A row's attribute that a commit or a flush has expired."""
+
+    row: object
+    name: str
+
+
+class Lost(NamedTuple):
+    reason: str
+
+
+class _Class(NamedTuple):
+    written: frozenset[str]
+    excluded: frozenset[str]
+    serialized: frozenset[str]  # These have a serializer of their own.
+    config: Mapping[str, Any] | None
+    has_serializer: bool
+    is_row: bool
+
+
+@lru_cache(maxsize=1024)
+def _describe(cls: Any) -> _Class | None:  # noqa: ANN401 - It is any class.
+    if issubclass(cls, BaseModel):
+        fields, config = cls.model_fields, cls.model_config
+    elif dataclasses.is_dataclass(cls):
+        fields = getattr(cls, "__pydantic_fields__", {f.name: None for f in dataclasses.fields(cls)})
+        config = getattr(cls, "__pydantic_config__", None)
+    else:
+        return None
+    excluded = frozenset(name for name, field in fields.items() if field and field.exclude)
+    decorators = getattr(cls, "__pydantic_decorators__", None)
+    named = {name for d in (decorators.field_serializers.values() if decorators else ()) for name in d.info.fields}
+    serialized = frozenset(
+        name
+        for name, field in fields.items()
+        if named & {name, "*"}
+        or (field and any(isinstance(m, PlainSerializer | WrapSerializer) for m in field.metadata))
+    )
+    has_serializer = bool(decorators and decorators.model_serializers)
+    return _Class(
+        frozenset(fields) - excluded, excluded, serialized, config, has_serializer, hasattr(cls, "__mapper__")
+    )
+
+
+def findings(value: object, dump: object, config: Mapping[str, Any] | None) -> Iterator[Finding]:
+    """The value is None where it no longer corresponds to the dump."""
+    while isinstance(value, RootModel):
+        value, config = value.root, value.model_config
+    if isinstance(dump, dict):
+        yield from _in_object(value, dump, config)
+    elif isinstance(dump, list | tuple | set | frozenset):
+        items = value if isinstance(value, list | tuple) and len(value) == len(dump) else (None,) * len(dump)
+        for item, dumped in zip(items, dump, strict=True):
+            if type(dumped) not in _SAFE:
+                for found in findings(item, dumped, config):
+                    yield found._replace(path=f"[]{found.path}")
+    elif not isinstance(dump, float) or not math.isfinite(dump):
+        yield Finding("", dump, config)
+
+
+def _in_object(value: object, dump: dict[Any, Any], config: Mapping[str, Any] | None) -> Iterator[Finding]:
+    kind: type = type(value)
+    cls = None if value is None or kind is dict else _describe(kind)
+    if cls and cls.has_serializer:
+        value = cls = config = None
+    elif cls:
+        config = config if cls.config is None else cls.config
+        if len(dump) < len(cls.written) or not dump or cls.is_row:
+            yield from _missing(value, dump, cls)
+    for name, dumped in dump.items():
+        if type(dumped) in _SAFE or (type(dumped) is float and math.isfinite(dumped)):
+            continue
+        if cls and name in cls.serialized:
+            inner = findings(None, dumped, None)
+        elif cls:
+            inner = findings(getattr(value, name, None) if name in cls.written else None, dumped, config)
+        else:
+            inner = findings(value.get(name) if isinstance(value, dict) else None, dumped, config)
+        for found in inner:
+            yield found._replace(path=f".{name}{found.path}")
+
+
+def _missing(value: object, dump: dict[Any, Any], cls: _Class) -> Iterator[Finding]:
+    name, held = type(value).__name__, getattr(value, "__dict__", {})
+    if isinstance(value, BaseModel):
+        state: Any = sqlalchemy.inspect(value, raiseerr=False)
+        for field in sorted(cls.written - held.keys()):
+            if state and state.persistent and field in state.expired_attributes:
+                yield Finding(f".{field}", Unloaded(value, field), None)
+            else:
+                remedy = "refresh the row in a session" if state else "set it"
+                yield Finding(f".{field}", Lost(f"is not loaded or not set, and would be left out; {remedy}"), None)
+        if not dump and value.model_dump(warnings=False):
+            yield Finding("", _empty(name), None)
+    elif not dump and cls.written:
+        yield Finding("", _empty(name), None)
+    elif not dump and any(not each.startswith("_") for each in held.keys() - cls.excluded):
+        yield Finding("", Lost(f"is a {name}, whose attributes are no fields, and would be written as {{}}"), None)
+
+
+def _empty(name: str) -> Lost:
+    return Lost(
+        f"is a {name}, which would be written as {{}}, because its declared type has none of its fields; "
+        "declare its own type, or use SerializeAsAny to write all of them"
+    )

@@ -1,0 +1,142 @@
+package io.github.postrider.spring;
+
+import com.fasterxml.jackson.annotation.JsonAnySetter;
+import com.fasterxml.jackson.annotation.JsonAutoDetect;
+import com.fasterxml.jackson.annotation.JsonBackReference;
+import com.fasterxml.jackson.annotation.JsonFormat;
+import com.fasterxml.jackson.annotation.JsonIgnore;
+import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import com.fasterxml.jackson.annotation.JsonIgnoreType;
+import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.JsonIncludeProperties;
+import com.fasterxml.jackson.annotation.JsonProperty;
+import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import com.fasterxml.jackson.annotation.JsonUnwrapped;
+import java.lang.annotation.Annotation;
+import java.lang.reflect.AnnotatedElement;
+import java.lang.reflect.Field;
+import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReadWriteLock;
+import java.util.function.Function;
+import java.util.stream.Stream;
+import org.springframework.beans.BeanUtils;
+import org.springframework.core.KotlinDetector;
+import org.springframework.core.annotation.AnnotationUtils;
+import org.springframework.util.ReflectionUtils;
+
+/** Says which of a class's fields hold data, and which may be absent. Both Jacksons have the same annotations. */
+final class Beans {
+    private static final List<String> FOREIGN_TREES = List.of("com.fasterxml.jackson.databind.node.",
+            "tools.jackson.databind.node.", "org.json.JSON", "com.google.gson.Json");
+    private static final List<Class<? extends Annotation>> CHANGE_READING =
+            List.of(JsonFormat.class, JsonIgnoreProperties.class, JsonIncludeProperties.class, JsonTypeInfo.class);
+
+    private Beans() {}
+
+    /** Returns why a class would lose data if it were written as a bean, or null. */
+    static String loss(Class<?> type, boolean hasProperties) {
+        if (FOREIGN_TREES.stream().anyMatch(type.getName()::startsWith)) {
+            return "is a tree of another JSON library than the service's mapper; convert it to a Map, or pass bytes";
+        }
+        if (hasProperties || isLock(type) || find(type, JsonAutoDetect.class) != null
+                || find(type, JsonIncludeProperties.class) != null) {
+            return null;
+        }
+        return dataFields(type).stream().filter(field -> annotations(field).noneMatch(it ->
+                        it instanceof JsonProperty property && property.access() == JsonProperty.Access.WRITE_ONLY))
+                .findFirst().map(field -> "would be written as {}, without its field " + field.getName()
+                        + "; use a record or add getters, or mark the field @JsonIgnore").orElse(null);
+    }
+
+    static boolean changesReading(Function<Class<? extends Annotation>, Annotation> property) {
+        return CHANGE_READING.stream().anyMatch(annotation -> property.apply(annotation) != null);
+    }
+
+    static boolean has(Class<?> type, String field) {
+        return !type.getName().startsWith("java.") && ReflectionUtils.findField(type, field) != null;
+    }
+
+    static boolean hasNoFields(Class<?> type) {
+        return dataFields(type).isEmpty();
+    }
+
+    /** Kotlin's own module enforces what is not nullable. */
+    static boolean requiresAField(Class<?> type) {
+        boolean readsMore = Stream.<AnnotatedElement>concat(dataFields(type).stream(), methods(type)).anyMatch(it ->
+                it.isAnnotationPresent(JsonAnySetter.class) || it.isAnnotationPresent(JsonUnwrapped.class));
+        if (readsMore || KotlinDetector.isKotlinType(type) || omitsAbsent(find(type, JsonInclude.class))) {
+            return false;
+        }
+        return dataFields(type).stream().anyMatch(field -> !isOptional(field) && !hasDefault(type, field));
+    }
+
+    /** Each library has its own annotation of this name. */
+    static boolean isNullable(AnnotatedElement element) {
+        return Stream.of(element.getAnnotations()).anyMatch(Beans::isNullable);
+    }
+
+    private static boolean isNullable(Annotation annotation) {
+        return annotation.annotationType().getSimpleName().equals("Nullable");
+    }
+
+    private static boolean isOptional(Field field) {
+        return field.getType().getName().startsWith(Optional.class.getName()) || isNullable(field.getAnnotatedType())
+                || accessors(field).anyMatch(method -> method.getReturnType() == Optional.class)
+                || annotations(field).anyMatch(it -> isNullable(it) || omitsAbsent(it));
+    }
+
+    private static boolean omitsAbsent(Annotation annotation) {
+        return annotation instanceof JsonInclude include && include.value().name().startsWith("NON_");
+    }
+
+    private static boolean hasDefault(Class<?> type, Field field) {
+        try {
+            ReflectionUtils.makeAccessible(field);
+            Object value = field.get(BeanUtils.instantiateClass(type.getDeclaredConstructor()));
+            return field.getType().isPrimitive() ? !value.toString().matches("0|0\\.0|false|\\x00") : value != null;
+        } catch (ReflectiveOperationException | RuntimeException e) {
+            return false;
+        }
+    }
+
+    private static List<Field> dataFields(Class<?> type) {
+        var fields = new ArrayList<Field>();
+        var ignored = find(type, JsonIgnoreProperties.class);
+        ReflectionUtils.doWithFields(type, fields::add, field -> !field.isSynthetic()
+                && (field.getModifiers() & (Modifier.STATIC | Modifier.TRANSIENT)) == 0
+                && !isLock(field.getType()) && !(field.getType() == Object.class && field.getName().matches(
+                        "(?i).*(lock|mutex|monitor)"))
+                && find(field.getType(), JsonIgnoreType.class) == null
+                && (ignored == null || !List.of(ignored.value()).contains(field.getName()))
+                && annotations(field).noneMatch(it ->
+                        it instanceof JsonIgnore ignore && ignore.value() || it instanceof JsonBackReference));
+        return fields;
+    }
+
+    private static boolean isLock(Class<?> type) {
+        return Lock.class.isAssignableFrom(type) || ReadWriteLock.class.isAssignableFrom(type);
+    }
+
+    private static Stream<Annotation> annotations(Field field) {
+        return Stream.<AnnotatedElement>concat(Stream.of(field), accessors(field))
+                .flatMap(element -> Stream.of(element.getAnnotations()));
+    }
+
+    private static Stream<Method> accessors(Field field) {
+        return methods(field.getDeclaringClass()).filter(method -> Stream.of("", "get", "is", "set")
+                .anyMatch(prefix -> method.getName().equalsIgnoreCase(prefix + field.getName())));
+    }
+
+    private static Stream<Method> methods(Class<?> type) {
+        return Stream.of(ReflectionUtils.getAllDeclaredMethods(type));
+    }
+
+    private static <A extends Annotation> A find(Class<?> type, Class<A> annotation) {
+        return AnnotationUtils.findAnnotation(type, annotation);
+    }
+}

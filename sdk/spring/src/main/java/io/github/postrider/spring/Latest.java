@@ -1,0 +1,64 @@
+package io.github.postrider.spring;
+
+import static java.util.stream.Collectors.toMap;
+import static java.util.stream.Collectors.toSet;
+
+import java.time.Duration;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+import org.apache.kafka.clients.consumer.Consumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.kafka.common.TopicPartition;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Starts a group at the end of the topics that it has never read. One commit covers all partitions of a topic, so one
+ * that has no offset later is new, and is read from its start. The ends are taken before the member joins, so that what
+ * is written meanwhile is not passed over.
+ */
+final class Latest {
+    private static final Logger log = LoggerFactory.getLogger(Latest.class);
+    private static final Duration TIMEOUT = Duration.ofSeconds(10);
+
+    private Map<String, Map<TopicPartition, Long>> ends;
+
+    /** A topic with positions has been read, even if its offsets have expired or it was recreated. */
+    void findEnds(Consumer<?, ?> client, Collection<String> topics, Set<String> knownStreams) {
+        if (ends != null) {
+            return;
+        }
+        var found = new HashMap<String, Map<TopicPartition, Long>>();
+        for (String topic : topics) {
+            Set<TopicPartition> partitions = knownStreams.contains(Position.Row.of(topic, "", 0).stream()) ? Set.of()
+                    : client.partitionsFor(topic, TIMEOUT).stream()
+                            .map(it -> new TopicPartition(topic, it.partition())).collect(toSet());
+            if (!partitions.isEmpty() && isUnread(client, partitions)) {
+                found.put(topic, client.endOffsets(partitions, TIMEOUT));
+            }
+        }
+        ends = found;
+    }
+
+    /** Only a member may commit while the group has others, so this follows an assignment. */
+    void commit(Consumer<?, ?> client) {
+        if (ends == null) {
+            return;
+        }
+        ends.forEach((topic, offsets) -> {
+            if (isUnread(client, offsets.keySet())) {
+                client.commitSync(offsets.entrySet().stream()
+                        .collect(toMap(Map.Entry::getKey, it -> new OffsetAndMetadata(it.getValue()))), TIMEOUT);
+                log.warn("the group starts at the end of {}, and will never read its earlier records", topic);
+            }
+        });
+        ends.clear();
+    }
+
+    private static boolean isUnread(Consumer<?, ?> client, Set<TopicPartition> partitions) {
+        return client.committed(partitions, TIMEOUT).values().stream().allMatch(Objects::isNull);
+    }
+}

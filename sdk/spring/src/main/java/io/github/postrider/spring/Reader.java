@@ -1,0 +1,196 @@
+package io.github.postrider.spring;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.github.postrider.spring.Failure.Kind;
+import io.github.postrider.spring.Wrappers.CloudEvent;
+import io.github.postrider.spring.Wrappers.Identity;
+import java.io.IOException;
+import java.lang.reflect.Type;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.stream.Stream;
+import org.springframework.core.ResolvableType;
+import org.springframework.util.ClassUtils;
+
+/** Finds a record's id, type and payload, in any of the relay's JSON formats or with the service's own decoder. */
+final class Reader {
+    /** The value is null for a tombstone. If it is secret, no error may quote it, because it has been decrypted. */
+    record Payload(Object value, boolean isSecret) {}
+
+    private static final String CLOUD_EVENT = "application/cloudevents+json";
+    private static final Identity UNKNOWN = new Identity("", "", "");
+
+    private final Json json;
+    private final Wrappers wrappers;
+    // These two are null if the service has none.
+    private final EventDecoder decoder;
+    private final Keys keys;
+
+    Reader(Json json, EventDecoder decoder, Keys keys) {
+        this.json = json;
+        this.wrappers = new Wrappers(json);
+        this.decoder = decoder;
+        this.keys = keys;
+    }
+
+    /** Runs in a worker, because it can parse the value. */
+    void identify(Delivery delivery) {
+        if (delivery.publishedId != null || delivery.isDiscard()) {
+            return;
+        }
+        Identity found = identity(delivery);
+        String ownId = "";
+        String ownType = "";
+        try {
+            if (decoder != null) {
+                var record = delivery.original(delivery.record.value());
+                ownId = Objects.toString(decoder.id(record), "");
+                ownType = Objects.toString(decoder.type(record), "");
+            }
+        } catch (RuntimeException e) {
+            delivery.unidentified = new Failure(Kind.NO_ID, "the EventDecoder cannot identify the record", e);
+            delivery.name("", found.type());
+            return;
+        }
+        String id = firstOf(found.id(), ownId, Objects.toString(delivery.id, ""));
+        boolean isSourced = ownId.isEmpty() && !found.source().isEmpty();
+        delivery.unidentified = null;
+        delivery.publishedId = id;
+        delivery.bareId = isSourced && id.indexOf(0) < 0 ? id : null;
+        delivery.name(isSourced ? sourced(found) : firstOf(ownId, id), firstOf(ownType, found.type()));
+    }
+
+    /** It has a source only for another producer's CloudEvent. */
+    private Identity identity(Delivery delivery) {
+        String id = Objects.toString(delivery.header("event_id", "id", "ce_id"), "");
+        String type = wrappers.headerText(Objects.toString(delivery.header(Delivery.TYPE_HEADERS), ""));
+        boolean isForeign = !delivery.hasHeader("event_id") && !delivery.hasHeader("id");
+        String source = isForeign && !id.isEmpty() ? Objects.toString(delivery.header("ce_source"), "") : "";
+        byte[] value = delivery.record.value();
+        Identity inner = UNKNOWN;
+        if (value != null && (id.isEmpty() || type.isEmpty() || (isForeign && source.isEmpty()))) {
+            CloudEvent event = isStructured(delivery) ? wrappers.cloudEvent(value) : null;
+            inner = event != null ? event.identity() : wrappers.identity(value, Delivery.TYPE_HEADERS);
+        }
+        return isForeign ? new Identity(firstOf(id, inner.id()), firstOf(source, inner.source()),
+                firstOf(type, inner.type())) : new Identity(id, "", firstOf(type, inner.type()));
+    }
+
+    /** A CloudEvent's id is unique only within its source, which is a URI and so has no space. */
+    private static String sourced(Identity event) {
+        String id = event.source() + " " + event.id();
+        return id.getBytes(UTF_8).length <= Delivery.PARKED_ID_BYTES ? id : "sha256:" + Delivery.sha256(id);
+    }
+
+    private static String firstOf(String... texts) {
+        return Stream.of(texts).filter(text -> !text.isEmpty()).findFirst().orElse("");
+    }
+
+    /** It throws a Failure, or what the service's decoder has thrown. */
+    Payload read(Delivery delivery, Type type) throws Exception {
+        byte[] value = withoutCloudEvent(delivery, type);
+        boolean framed = Wrappers.isFramed(value);
+        boolean isSecret = value != null && Keys.isMarked(value);
+        if (isSecret && (decoder != null || type == byte[].class)) {
+            value = decryptInFrame(delivery, value);
+        }
+        if (type == byte[].class) {
+            return new Payload(value, isSecret);
+        }
+        if (decoder != null) {
+            Object decoded = decoder.decode(delivery.original(value), type);
+            if (decoded != null && !(decoded instanceof byte[])) {
+                return new Payload(checked(decoded, type, isSecret), isSecret);
+            }
+            value = (byte[]) decoded;
+        }
+        if (Wrappers.isFramed(value) && !Wrappers.isDocument(Wrappers.withoutFrame(value))) {
+            throw Failure.undecodable(
+                    "the value has a schema id but no JSON; it is probably Avro, so declare an EventDecoder bean");
+        }
+        value = value == null ? null : wrappers.unwrap(Wrappers.withoutFrame(value), json.layout(type, null));
+        if (Wrappers.isNull(value)) {
+            return new Payload(null, false);
+        }
+        if (keys != null && Keys.isMarked(value)) {
+            value = keys.decrypt(value, eventIds(delivery), framed);
+            isSecret = true;
+        }
+        return new Payload(parse(value, type, framed, isSecret), isSecret);
+    }
+
+    private Object parse(byte[] value, Type type, boolean framed, boolean isSecret) {
+        Layout layout = json.layout(type, null);
+        Object tree = layout.kind() == Layout.Kind.ANY ? null : json.tree(value);
+        new Inspection(json, framed).visit(type, tree, "payload");
+        try {
+            return json.read(value, type);
+        } catch (IOException e) {
+            String message = "the payload cannot be decoded";
+            if (layout.kind() == Layout.Kind.LIST && tree instanceof Map) {
+                throw Failure.undecodable("the payload is one object, and the handler takes a list; "
+                        + "a handler gets one event at a time, and batches are not supported");
+            }
+            // Jackson's message quotes the value, and a deeper path can have a map's keys.
+            String field = json.require().failedField(e);
+            throw !isSecret ? new Failure(Kind.UNDECODABLE, message, e)
+                    : Failure.undecodable(field != null && layout.reads(field) ? message + " at " + field : message);
+        }
+    }
+
+    private static Object checked(Object decoded, Type type, boolean hadCiphertext) {
+        if (!ClassUtils.isAssignableValue(ResolvableType.forType(type).toClass(), decoded)) {
+            throw Failure.undecodable("the EventDecoder has returned a " + decoded.getClass().getName()
+                    + ", but the handler takes a " + type.getTypeName());
+        }
+        if (hadCiphertext && decoded.toString().contains(Keys.MARKER)) {
+            throw Failure.undecodable("the EventDecoder has returned an encrypted field; set postrider.key-file, "
+                    + "and return JSON as bytes, so that it is decrypted");
+        }
+        return decoded;
+    }
+
+    private byte[] decryptInFrame(Delivery delivery, byte[] value) {
+        byte[] body = Wrappers.withoutFrame(value);
+        if (keys == null || !Wrappers.isDocument(body)) {
+            return value;
+        }
+        int frame = value.length - body.length;
+        byte[] plain = keys.decrypt(body, eventIds(delivery), frame > 0);
+        return ByteBuffer.allocate(frame + plain.length).put(value, 0, frame).put(plain).array();
+    }
+
+    /** An id from a JSON header keeps its quotes, because inboxes hold it so. Fields are encrypted for the id inside. */
+    private List<String> eventIds(Delivery delivery) {
+        String id = Objects.requireNonNullElse(delivery.publishedId, delivery.id);
+        return Stream.of(wrappers.headerText(id), id).distinct().toList();
+    }
+
+    private static boolean isStructured(Delivery delivery) {
+        String contentType = delivery.header("content-type");
+        return contentType != null && contentType.regionMatches(true, 0, CLOUD_EVENT, 0, CLOUD_EVENT.length());
+    }
+
+    private byte[] withoutCloudEvent(Delivery delivery, Type type) {
+        byte[] value = delivery.record.value();
+        if (value == null || !isStructured(delivery)) {
+            return value;
+        }
+        Layout layout = json.layout(type, null);
+        // With an id in a header and no mark of the relay's, the CloudEvent itself is what somebody wrote.
+        boolean isPayload = !delivery.hasHeader("postrider_wrapped")
+                && delivery.header("event_id", "id", "ce_id") != null;
+        boolean takesAll = type == byte[].class || layout.takesAnyObject() || layout.reads("data");
+        if (layout.reads("specversion") || (isPayload && takesAll)) {
+            return value;
+        }
+        CloudEvent event = wrappers.cloudEvent(value);
+        if (event == null) {
+            throw Failure.undecodable("the value is not a CloudEvent in JSON format");
+        }
+        return event.data();
+    }
+}
