@@ -39,7 +39,7 @@ func decodeEvent[T any](e Event) (body T, err error) {
 	if err != nil || len(value) > 0 && (value[0] != 'n' || s.isCustom) {
 		// An encrypted field explains an error better than its JSON type does.
 		in := inspection{encrypted: bytes.Contains(value, []byte("$encrypted")), framed: frame != nil, lenient: err != nil}
-		if m := in.check(s, value, 0); m != nil {
+		if _, m := in.check(s, value, 0); m != nil {
 			return body, m
 		}
 		return body, err

@@ -15,7 +15,7 @@ import (
 
 func decodeAs[T any](e Event) (any, error) { return Decode[T](e) }
 
-// The root module has no cryptography, so the relay's tests take the cases with keys.
+// The root module has no cryptography, so package protect takes the cases with keys.
 func TestDecode_FollowsTheSharedCases(t *testing.T) {
 	t.Parallel()
 	type order struct {

@@ -152,6 +152,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value []byte) {
 		_, _ = Decode[webhook](Event{Payload: value})
 		_, _ = Decode[*checkedOrder](Event{Payload: value})
+		_, _ = Decode[map[string][]webhook](Event{Payload: value})
 		sku := strings.ToValidUTF8(string(value), "")
 		payload, _ := json.Marshal(order{sku})
 		decodes(t, order{sku}, withSchema(withFields(inEnvelope(string(payload)))))

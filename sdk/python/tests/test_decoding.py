@@ -128,6 +128,12 @@ def test_a_decimal_gets_every_digit(kind, value):
     )
 
 
+@pytest.mark.parametrize("number", ["-1.10", "12345678901234567891e-3", "1.0E+30"])
+def test_a_decimal_keeps_any_spelling_of_a_number(number):
+    assert str(receive(list[Decimal], f"[\n {number}\r\n]").payload[0]) == str(Decimal(number))
+    assert str(receive(Decimal, number).payload) == str(Decimal(number))
+
+
 def test_only_a_decimal_gets_a_numbers_text():
     rounded = Annotated[Decimal, BeforeValidator(lambda it: round(it, 1))]
     kind = model(price=Decimal, anything=Any, either=str | float, rounded=rounded, large=int)
@@ -220,6 +226,13 @@ def test_a_validators_message_reveals_nothing_that_was_decrypted():
     kind = model(age=Annotated[int, BeforeValidator(int)])
     value = CASES["a decrypted value of the wrong type"]["value"]
     assert refusal(kind, value, key_file=KEYS).endswith("age: value_error")
+
+
+def test_every_enabled_key_decrypts(tmp_path):
+    keyset, case = json.loads(KEYS.read_text()), CASES["a field that was encrypted with another key"]
+    keyset["key"].append(keyset["key"][0] | {"keyId": 2})
+    (file := tmp_path / "keys.json").write_text(json.dumps(keyset))
+    assert receive(Order, case["value"], key_file=file).payload.sku == "hush"
 
 
 def test_a_key_file_is_read_as_it_was_saved_and_others_are_refused(tmp_path):

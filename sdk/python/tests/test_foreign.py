@@ -50,7 +50,9 @@ def test_a_record_that_was_parked_without_an_id_frees_its_key_once_it_has_one(sh
         until(lambda: shop.db.count("inbox_parked") == 2)
     with shop.consuming(identify=lambda record: (record.headers.get("message-id"), None)):
         brokers = shop.kafka["bootstrap.servers"]
-        shop.db.postrider("deadletters", "replay", "--group", shop.name, "--all", "--yes", "--bootstrap-servers", brokers)
+        shop.db.postrider(
+            "deadletters", "replay", "--group", shop.name, "--all", "--yes", "--bootstrap-servers", brokers
+        )
         shop.await_effects("m1", "later")
     assert (effects(shop.db), shop.db.count("inbox_parked")) == (["m1", "later"], 0)
 

@@ -8,11 +8,14 @@ from types import NoneType, UnionType
 from typing import Any, Union, get_args, get_origin
 
 from pydantic import PydanticUndefinedAnnotation, PydanticUserError, TypeAdapter, ValidationError
+from pydantic_core import from_json
 
 from ._errors import RejectedError
 from ._inspection import Inspection, parse
 from ._keys import MARKER
-from ._shape import Shape, shape_of
+from ._shape import ENCRYPTED, MEMBERS, NUMBERS, Shape, shape_of
+
+_SKELETON = bytes.maketrans(b":[]}eE", b",,,,..")
 
 
 class Decoder:
@@ -50,13 +53,16 @@ class Decoder:
         raise RejectedError("undecodable", message)
 
     def from_json(self, value: bytes, *, framed: bool, is_secret: bool) -> object:
-        encrypted = MARKER in value
+        risks = self.shape.risks & (MEMBERS | (ENCRYPTED if MARKER in value else 0))
+        if self.shape.risks & NUMBERS and _may_have_fraction(value):
+            risks |= NUMBERS
         try:
-            if not self.shape.matters and not encrypted:
+            if not risks:
                 return self._validate_json(value)
-            inspection = Inspection(encrypted=encrypted, framed=framed)
+            inspection = Inspection(risks, framed=framed)
             try:
-                data = inspection.visit(self.shape, parse(value.decode()), "payload")
+                data = parse(value.decode()) if risks & NUMBERS else from_json(value)
+                data = inspection.visit(self.shape, data, "payload")
             except (ValueError, ArithmeticError, RecursionError):
                 raise RejectedError(
                     "undecodable", "the payload is not JSON, or is beyond the parser's limits"
@@ -68,7 +74,7 @@ class Decoder:
         return payload
 
     def from_python(self, data: object, *, encrypted: bool, framed: bool) -> object:
-        inspection = Inspection(encrypted=encrypted, framed=framed)
+        inspection = Inspection(MEMBERS | NUMBERS | (ENCRYPTED if encrypted else 0), framed=framed)
         data = inspection.visit(self.shape, data, "payload")
         try:
             payload = self._adapter.validate_python(data)
@@ -84,6 +90,12 @@ class Decoder:
             path = [part for part in fault["loc"] if not is_secret or part in self.shape.members]
             faults.append(f"{'.'.join(map(str, path)) or 'payload'}: {fault['type'] if is_secret else fault['msg']}")
         return RejectedError("undecodable", f"the payload is not a valid {self._name}", "; ".join(faults))
+
+
+def _may_have_fraction(value: bytes) -> bool:
+    """Without its digits, a number that pydantic reads as a float is dots between commas. A regex is far slower."""
+    skeleton = b",%s," % value.translate(_SKELETON, b"0123456789+- \t\r\n")
+    return b",.," in skeleton or b",..," in skeleton
 
 
 def _settle(inspection: Inspection, payload: object, validate: Callable[[], object]) -> None:

@@ -7,7 +7,9 @@ from typing import Any
 
 from ._errors import RejectedError
 from ._keys import STRING_FIELD
-from ._shape import Default, Shape, spelling
+from ._shape import ENCRYPTED, Default, Shape, spelling
+
+_MAX_NAME = 200
 
 
 class _Number(float):
@@ -35,8 +37,9 @@ class Doubt:
 
 
 class Inspection:
-    def __init__(self, *, encrypted: bool, framed: bool) -> None:
-        self._encrypted, self._framed = encrypted, framed
+    def __init__(self, risks: int, *, framed: bool) -> None:
+        """It looks only where the type has one of the payload's risks."""
+        self._risks, self._encrypted, self._framed = risks, risks & ENCRYPTED, framed
         self.has_changed = False
         self.doubts: dict[str, Doubt] = {}  # The keys are the reasons.
 
@@ -48,7 +51,7 @@ class Inspection:
             return self._changed(json.dumps(value))
         if isinstance(value, dict):
             self._visit_object(shape, value, path)
-        elif isinstance(value, list) and shape.items and (shape.items.matters or self._encrypted):
+        elif isinstance(value, list) and shape.items and shape.items.risks & self._risks:
             value[:] = [self.visit(shape.items, item, path) for item in value]
         elif isinstance(value, _Number) and "decimal" in shape.kinds:
             # Other code that expects a number gets a string only if a float would be another amount.
@@ -64,22 +67,19 @@ class Inspection:
     def _visit_object(self, shape: Shape, value: dict[str, Any], path: str) -> None:
         for name in shape.computed & value.keys() if shape.computed else ():
             self._changed(value.pop(name))
-        unread = []
+        members, items = shape.members, shape.items
         for name, member in value.items():
-            if not (inner := shape.members.get(name)):
-                unread.append(name)
-                if shape.items and (shape.items.matters or self._encrypted):
-                    value[name] = self.visit(shape.items, member, path)
-            elif self._encrypted:
-                self._require_plain(member, f"{path}.{name}")
-                value[name] = self.visit(inner, member, f"{path}.{name}")
-            elif inner.matters:
-                value[name] = self.visit(inner, member, path)
-        if unread and (absent := [each for each in shape.defaults if each.reads.isdisjoint(value)]):
-            self._find_lost(shape, value, unread, absent)
+            if (inner := members.get(name, items)) and inner.risks & self._risks:
+                place = f"{path}.{name}" if name in members else path  # A dict's keys are data.
+                if self._encrypted and name in members:
+                    self._require_plain(member, place)
+                value[name] = self.visit(inner, member, place)
+        if shape.defaults and not value.keys() <= members.keys():
+            absent = [each for each in shape.defaults if each.reads.isdisjoint(value)]
+            self._find_lost(shape, value, [name for name in value if name not in members] if absent else [], absent)
 
     def _find_lost(self, shape: Shape, value: dict[str, Any], unread: list[str], absent: list[Default]) -> None:
-        spelled = {spelling(name): name for name in unread if value[name] is not None}
+        spelled = {spelling(name): name for name in unread if value[name] is not None and len(name) <= _MAX_NAME}
         for each in absent:
             if each.written in unread:
                 member, reason = each.written, (
@@ -87,7 +87,7 @@ class Inspection:
                     "use alias instead of serialization_alias or validation_alias"
                 )  # fmt: skip
             elif member := next((spelled[name] for name in each.spellings if name in spelled), ""):
-                reason = f"{each.label} would get its default, because the payload spells it {member[:64]!r}; "
+                reason = f"{each.label} would get its default, because the payload spells it {member!r}; "
                 reason += "give it that alias"
             else:
                 continue

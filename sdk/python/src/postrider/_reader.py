@@ -50,6 +50,14 @@ class Reader:
         """Runs in a worker, because it can parse the value."""
         if record.is_identified or record.is_discard or record.raw_headers is None:
             return
+        if (
+            record.headers.get("event_id")
+            and record.type[:1].isalpha()
+            and record.type != "null"
+            and not self._identify
+        ):
+            record.published_id = record.id  # The relay's plain headers have said it all.
+            return
         event_id, source, event_type = _find_identity(record)
         own_id = own_type = ""
         if self._identify:
@@ -64,6 +72,9 @@ class Reader:
 
     def payload(self, record: Record, decoder: Decoder) -> object:
         value = _without_cloud_event(record, decoder)
+        is_plain = value and value.startswith(b"{") and b'"payload"' not in value and MARKER not in value
+        if value and is_plain and not decoder.takes_bytes and not self.decode:  # Most events need no more.
+            return decoder.from_json(value, framed=False, is_secret=False)
         frame, body = cut_frame(value or b"")
         framed, is_secret = bool(frame), MARKER in body
         if decoder.takes_bytes or self.decode:
@@ -81,11 +92,10 @@ class Reader:
                 "the value has a schema id but no JSON; it is probably Avro, so give the consumer a decode function"
             )
             raise RejectedError("undecodable", message)
-        if not body.startswith(b"{") or b'"payload"' in body:
-            kinds, reads = decoder.shape.kinds, decoder.shape.members.keys()
-            body = unwrap(body, reads, is_map=bool(kinds & {"dict", "any"}), takes_text=bool(kinds & {"str", "any"}))
-            if body.strip() == b"null":
-                return decoder.tombstone()
+        kinds, reads = decoder.shape.kinds, decoder.shape.members.keys()
+        body = unwrap(body, reads, is_map=bool(kinds & {"dict", "any"}), takes_text=bool(kinds & {"str", "any"}))
+        if body.strip() == b"null":
+            return decoder.tombstone()
         is_secret |= MARKER in body
         return decoder.from_json(self._decrypt(record, body, framed), framed=framed, is_secret=is_secret)
 

@@ -11,6 +11,7 @@ from enum import Enum, auto
 # This is about what Python needs for a record, and for each header, beside their bytes.
 _OVERHEAD_BYTES = 1024
 _HEADER_BYTES = 192
+_LAST_TIMESTAMP = 2.5e11  # A datetime ends with the year 9999.
 PARKED_ID_BYTES = 255
 PARKED_KEY_CHARACTERS = 191
 TYPE_HEADERS = ("event_type", "ce_type", "eventType")
@@ -136,9 +137,8 @@ class Record:
 
     def time(self) -> datetime:
         """Returns the original record's timestamp, or the present if it has none."""
-        with suppress(ValueError, OverflowError, OSError):
-            if not self.is_replay and self.timestamp >= 0:
-                return datetime.fromtimestamp(self.timestamp, UTC)
+        if not self.is_replay and 0 <= self.timestamp < _LAST_TIMESTAMP:
+            return datetime.fromtimestamp(self.timestamp, UTC)
         return self.origin_time()
 
     def origin_time(self) -> datetime:
@@ -146,7 +146,7 @@ class Record:
         times = [datetime.now(UTC)]
         if 0 <= self.timestamp < times[0].timestamp():
             times.append(datetime.fromtimestamp(self.timestamp, UTC))
-        for name in ("postrider_replay_origin_time", "postrider_origin_time"):
+        for name in self.headers.keys() & ("postrider_replay_origin_time", "postrider_origin_time"):
             # Some of the relay's header formats wrap the time in JSON.
             if match := re.search(r"\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)", self.header(name)):
                 with suppress(ValueError, OverflowError):

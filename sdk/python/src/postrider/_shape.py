@@ -6,9 +6,13 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from typing import Any
 
 Schema = Mapping[str, Any]
+
+# These are bits. An enum's would cost more than the walk that they prune.
+MEMBERS, NUMBERS, ENCRYPTED = 1, 2, 4
 
 _NONE: Schema = {"type": "none"}
 _ANY: Schema = {"type": "any"}
@@ -18,6 +22,7 @@ _TRANSPARENT = {"lax-or-strict": "lax_schema", "json-or-python": "json_schema", 
 _INNER_SEPARATORS = re.compile(r"(?<=.)[_. -](?=.)")
 
 
+@lru_cache(maxsize=1024)
 def spelling(name: str) -> str:
     """A leading separator, as in _id, makes another name."""
     return _INNER_SEPARATORS.sub("", name).lower()
@@ -41,7 +46,7 @@ class Shape:
     defaults: list[Default] = field(default_factory=list)
     computed: set[str] = field(default_factory=set)  # The type writes these members, and would refuse them.
     has_validator: bool = False  # The user's code sees the JSON first, and may rename its members.
-    matters: bool = False  # pydantic alone could misread something here or below.
+    risks: int = 0  # pydantic alone could misread these, here or below.
 
     @property
     def has_no_fields(self) -> bool:
@@ -62,12 +67,12 @@ def shape_of(schema: Schema) -> Shape:
     root = builder.shape([_Place(schema, {})])
     shapes = builder.shapes.values()
     for shape in shapes:
-        shape.matters = bool(shape.defaults or shape.computed or shape.kinds & {"decimal", "json"})
-    while above := [
-        s for s in shapes if not s.matters and any(i and i.matters for i in (s.items, *s.members.values()))
-    ]:
-        for shape in above:
-            shape.matters = True
+        shape.risks = ENCRYPTED | (NUMBERS if "decimal" in shape.kinds else 0)
+        shape.risks |= MEMBERS if shape.defaults or shape.computed or "json" in shape.kinds else 0
+    edges = [(shape, inner) for shape in shapes for inner in (shape.items, *shape.members.values()) if inner]
+    while rising := [(shape, inner) for shape, inner in edges if inner.risks & ~shape.risks]:
+        for shape, inner in rising:
+            shape.risks |= inner.risks
     return root
 
 

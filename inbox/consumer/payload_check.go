@@ -1,0 +1,139 @@
+package consumer
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/internal/jsonpath"
+)
+
+// misfit says why a handler would not get what was written. It quotes no value.
+type misfit struct {
+	path   []string
+	reason string
+}
+
+func (m *misfit) Error() string {
+	if len(m.path) == 0 {
+		return m.reason
+	}
+	return fmt.Sprintf("field %q: %s", strings.Join(m.path, "."), m.reason)
+}
+
+const stillEncrypted = "it is encrypted; set Options.Decrypt"
+
+// inspection looks for what encoding/json has silently left out of valid JSON.
+type inspection struct {
+	encrypted bool // The payload has the marker somewhere.
+	framed    bool // A string can be an encrypted field too.
+	lenient   bool // Only encrypted fields are looked for.
+}
+
+// check reads the first value of text in one pass, because it runs for every event, and returns what follows it.
+func (in inspection) check(s *shape, text []byte, depth int) (rest []byte, m *misfit) {
+	in.lenient = in.lenient || s.isCustom
+	switch {
+	case s.isOpen || s.isRaw || in.lenient && !in.encrypted || depth > jsonpath.MaxDepth:
+	case in.isEncrypted(text):
+		return nil, &misfit{reason: stillEncrypted}
+	case s.isStruct && text[0] == '{':
+		return in.checkObject(s, text, depth)
+	case s.items != nil && (text[0] == '{' || text[0] == '['):
+		for rest = skipSeparators(text[1:]); rest[0] != '}' && rest[0] != ']'; rest = skipSeparators(rest) {
+			if text[0] == '{' {
+				_, rest = cutName(rest)
+			}
+			if rest, m = in.check(s.items, rest, depth+1); m != nil {
+				return nil, m
+			}
+		}
+		return rest[1:], nil
+	}
+	return skipValue(text), nil
+}
+
+func (in inspection) checkObject(s *shape, text []byte, depth int) (rest []byte, m *misfit) {
+	filled, unread, next, hasMembers := make([]int, 0, 16), make([][]byte, 0, 8), 0, false
+	for rest = skipSeparators(text[1:]); rest[0] != '}'; rest = skipSeparators(rest) {
+		var name []byte
+		name, rest = cutName(rest)
+		hasMembers = true
+		i := s.field(name, next)
+		if i < 0 {
+			if rest[0] != 'n' {
+				unread = append(unread, name)
+			}
+			rest = skipValue(rest)
+			continue
+		}
+		f := &s.fields[i]
+		if filled, next = append(filled, i), i+1; f.isOpen && in.isEncrypted(rest) {
+			return nil, &misfit{[]string{f.name}, stillEncrypted}
+		}
+		if !in.encrypted && rest[0] != '{' && rest[0] != '[' {
+			rest = skipValue(rest)
+		} else if rest, m = in.check(f.shape, rest, depth+1); m != nil {
+			m.path = slices.Insert(m.path, 0, f.name)
+			return nil, m
+		}
+	}
+	if in.lenient {
+		return rest[1:], nil
+	}
+	if m = s.findMisspelled(filled, unread); m == nil && hasMembers && len(filled) == 0 && s.requires {
+		m = &misfit{reason: "the object has none of the fields of " + s.name + "; correct their names, or make them pointers if all may be absent"}
+	}
+	return rest[1:], m
+}
+
+func (s *shape) findMisspelled(filled []int, unread [][]byte) *misfit {
+	for i := 0; i < len(s.fields) && len(unread) > 0; i++ {
+		for k := 0; k < len(unread) && !slices.Contains(filled, i); k++ {
+			if name, member := s.fields[i].name, string(unread[k]); isOtherSpelling(name, member) {
+				return &misfit{[]string{name}, fmt.Sprintf("the payload spells it %.64q; use that name in its json tag", strings.Clone(member))}
+			}
+		}
+	}
+	return nil
+}
+
+func (in inspection) isEncrypted(text []byte) bool {
+	return in.encrypted && (text[0] == '{' && bytes.HasPrefix(skipSeparators(text[1:]), []byte(`"$encrypted"`)) ||
+		in.framed && bytes.HasPrefix(text, []byte(`"{\"$encrypted\":\"`)))
+}
+
+func skipSeparators(text []byte) []byte {
+	for text[0] <= ' ' || text[0] == ',' || text[0] == ':' {
+		text = text[1:]
+	}
+	return text
+}
+
+func skipValue(text []byte) []byte {
+	if text[0] == '"' {
+		if end := 1 + bytes.IndexByte(text[1:], '"'); text[end-1] != '\\' {
+			return text[end+1:]
+		}
+	}
+	return text[jsonpath.End(text):]
+}
+
+// cutName splits off a member's name, up to its value.
+func cutName(text []byte) (name, rest []byte) {
+	rest = skipValue(text)
+	if name = text[1 : len(text)-len(rest)-1]; slices.Contains(name, '\\') {
+		name = jsonpath.Value(text[:len(name)+2]).Text()
+	}
+	return name, skipSeparators(rest)
+}
+
+var separators = strings.NewReplacer("_", "", "-", "", ".", "", " ", "")
+
+// isOtherSpelling ignores case and inner separators. A leading one, as in _id, makes another name.
+func isOtherSpelling(a, b string) bool {
+	const lower = 0x20
+	return a != "" && b != "" && a[0]|lower == b[0]|lower && a[len(a)-1]|lower == b[len(b)-1]|lower &&
+		strings.EqualFold(separators.Replace(a), separators.Replace(b))
+}
