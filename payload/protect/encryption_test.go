@@ -1,10 +1,10 @@
 package protect_test
 
 import (
+	"encoding/json"
 	"fmt"
-	"os/exec"
+	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -96,40 +96,28 @@ func TestKeys_RejectWrongFiles(t *testing.T) {
 	}
 }
 
-func TestPythonExample_DecryptsAcrossARotation(t *testing.T) {
+// The Python and Spring consumers decrypt the same records.
+func TestDecrypt_FollowsTheConsumersSharedCases(t *testing.T) {
 	t.Parallel()
-	pythons := []string{"python3", "/usr/bin/python3"}
-	i := slices.IndexFunc(pythons, func(python string) bool {
-		return exec.CommandContext(t.Context(), python, "-c", "from cryptography.hazmat.primitives.ciphers.aead import AESSIV").Run() == nil
-	})
-	if i < 0 {
-		t.Skip("needs python3 with cryptography (Debian: python3-cryptography)")
+	var file struct {
+		Cases []struct {
+			Name, Value, Fails string
+			Keys               bool
+		}
 	}
-	file, created, _, promoted := rotate(t)
-	const payload = `{"name":"张伟","items":[{"to":{"n":[12345678901234567890.10,1e400]}},{"to":""}], "n":1.10,"s":"{\"$encrypted\":\"x\"}"}`
-	protected := apply(t, protector(t, created, "encrypt name"), payload)
-	protected = apply(t, protector(t, promoted, "encrypt items[*].to"), protected)
-	protected = strings.Replace(protected, `"$encrypted":`, ` "$encrypted": `, 1) // as a JSON column may store it
-	run := func(eventID string) (string, error) {
-		cmd := exec.CommandContext(t.Context(), pythons[i], "../../examples/clients/python/decrypt.py", file, eventID)
-		cmd.Stdin = strings.NewReader(protected)
-		out, err := cmd.CombinedOutput()
-		return string(out), err
-	}
-	out, err := run("e-1")
-	require.NoError(t, err, out)
-	require.Equal(t, payload, out)
-	out, err = run("e-2")
-	require.Error(t, err)
-	require.Contains(t, out, "another event id")
-
-	file = "testdata/keys.json"
-	values, want := wrappings(`[`+encryptedPhone+`]`), wrappings(`["555-0100"]`)
-	values, want = append(values, fmt.Sprintf("%s[%q]", frame, encryptedPhone)), append(want, frame+`["555-0100"]`)
-	for _, i := range []int{1, 2, 23, len(values) - 2, len(values) - 1} { // a sample, since each starts a process
-		protected = values[i]
-		out, err = run("e-1")
-		require.NoError(t, err, out)
-		require.Equal(t, want[i], out)
+	text, err := os.ReadFile("../../sdk/payload-cases.json")
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(text, &file))
+	keys, err := protect.LoadEncryptionKeys("testdata/keys.json")
+	require.NoError(t, err)
+	for _, c := range file.Cases {
+		switch plain, err := keys.Decrypt("e1", []byte(c.Value)); {
+		case !c.Keys:
+		case c.Fails == "another event" || c.Fails == "key 2":
+			require.ErrorContains(t, err, c.Fails, c.Name)
+		default:
+			require.NoError(t, err, c.Name)
+			require.Equal(t, strings.Contains(c.Name, "only looks"), strings.Contains(string(plain), "$encrypted"), c.Name)
+		}
 	}
 }

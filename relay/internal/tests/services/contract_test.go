@@ -43,6 +43,7 @@ var contract = []struct {
 	{name: "WriterFillsAJSONColumn", run: jsonPayload, not: []string{"sqlite"}},
 	{name: "PoisonBecomesADeadLetterAtOnce", run: poison, short: true},
 	{name: "HeaderNameThatIsNotUTF8StopsNothing", run: garbledHeaderName, short: true, not: []string{"sqlite"}},
+	{name: "ForeignCloudEventsAreKnownBySourceAndID", run: foreignCloudEvents, short: true},
 	{name: "HeldPoisonLeavesOtherPartitionsAlone", run: poisonHeld, short: true},
 	{name: "FailingEventHoldsOnlyItsKeyThroughAnOutage", run: failingHandler},
 	{name: "DeadLetterParksItsKeyUntilItIsRepaired", run: parkedKey, short: true},

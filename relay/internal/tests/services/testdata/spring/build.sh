@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Usage: build.sh boot3|boot4|COMMIT
+# Usage: build.sh boot3|boot4|boot4-avro|COMMIT
 #
 # Builds $OUT/KIND/shop/target/shop.jar from a copy of $EXAMPLES/spring, and installs nothing.
 
@@ -18,6 +18,10 @@ if [ "${1#boot}" != "$1" ] && [ -z "${POSTRIDER_TEST_EXAMPLES:-}" ]; then
     cp "$testdata"/*.java "$dir/shop/src/main/java/example/shop"
 fi
 cd "$dir"
+if [ "$1" = boot4-avro ]; then
+    cp "$testdata"/avro/*.java shop/src/main/java/example/shop
+    sed -i.old 's|<dependencies>|&<dependency><groupId>io.apicurio</groupId><artifactId>apicurio-registry-serdes-avro-serde</artifactId><version>2.6.13.Final</version></dependency>|' shop/pom.xml
+fi
 if [ "$1" = boot3 ]; then
     rm -f shop/src/main/java/example/shop/ArticleLoop.java # This baseline for speed uses Jackson 3.
     version=$(sed -n 's|.*<spring-boot.version>\(3[^<]*\)<.*|\1|p' sdk/spring/pom.xml)
