@@ -23,7 +23,7 @@ require (
 	github.com/magiconair/properties v1.19.0
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.2.1
-	github.com/postrider/postrider v0.0.0-20270105083154-de66ec55961e
+	github.com/postrider/postrider v0.0.0-20270105111522-ca3746c3a170
 	github.com/postrider/postrider/payload v0.0.0-20270105090247-4ba6f4c7688e
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
