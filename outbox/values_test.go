@@ -69,7 +69,7 @@ func TestEncode_NamesTheFieldThatWouldBeLost(t *testing.T) {
 		{timed{time.Now(), "1"}, "only its embedded time.Time, without No"},
 		{hold(&stamped{stamp{1}, "1"}), "field Total: outbox_test.stamped would be written as only"},
 		{hold(twoIDs{}), "two fields named ID"},
-		{hold(twoMethods{}), "which would not be written"},
+		{hold(twoMethods{stamp: stamp{1}}), "which would not be written"},
 		{hold("hush\xe8\x8c"), "field Total: string is not UTF-8"},
 		{hold(map[string]int{"hush\xff": 1}), "is not UTF-8"},
 	} {

@@ -89,6 +89,15 @@ func TestDecode_FollowsTheSharedCases(t *testing.T) {
 	}
 }
 
+type shipping struct{ city string }
+
+func (s *shipping) UnmarshalJSON(text []byte) error {
+	var wire struct{ Address struct{ City string } }
+	err := json.Unmarshal(text, &wire)
+	s.city = wire.Address.City
+	return err
+}
+
 func TestDecode_ChecksOnlyWhatTheTypeLeavesToEncodingJSON(t *testing.T) {
 	t.Parallel()
 	const encrypted = `{"$encrypted":"AQ=="}`
@@ -102,6 +111,8 @@ func TestDecode_ChecksOnlyWhatTheTypeLeavesToEncodingJSON(t *testing.T) {
 	decodes(t, struct{ *order }{}, `{"color":"red"}`)
 	decodes(t, struct{ Total cents }{cents{n: 0}}, `{"total":{}}`)
 	refuses[struct{ Total cents }](t, "none of the fields", `{"total":{"n":1}}`)
+	decodes(t, shipping{"Oslo"}, `{"address":{"city":"Oslo"},"card":`+encrypted+`}`)
+	refuses[shipping](t, "encrypted", `{"address":`+encrypted+`}`)
 	refuses[node](t, `"Next.Next"`, `{"next":{"next":{"sku":"TEA"}}}`)
 	refuses[map[string]order](t, "none of the fields", `{"TEA":{"a":1}}`)
 	refuses[struct{ Card any }](t, "encrypted", `{"card":`+encrypted+`}`)

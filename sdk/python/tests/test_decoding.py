@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal, NamedTuple
 
 import pydantic
 import pytest
-from pydantic import AliasChoices, BaseModel, BeforeValidator, Field, Json, computed_field, model_validator
+from pydantic import AliasChoices, AliasPath, BaseModel, BeforeValidator, Field, Json, computed_field, model_validator
 from pydantic_core import to_json, to_jsonable_python
 from typing_extensions import TypedDict
 
@@ -103,6 +103,10 @@ class Plain:
     amount: Decimal
 
 
+class Extras(BaseModel, extra="allow"):
+    __pydantic_extra__: dict[str, Decimal]
+
+
 class Node(BaseModel):
     amount: Decimal | None = None
     children: list["Node"] = []
@@ -117,6 +121,8 @@ class Node(BaseModel):
         (model(amount=dict[str, Sequence[Decimal]]), '{"amount":{"a":[N]}}'),
         (model(kind=Literal["a"]) | model(kind=Literal["b"], amount=Decimal), '{"kind":"b","amount":N}'),
         (Node, '{"children":[{"children":[{"amount":N}]}]}'),
+        (model(amount=(Decimal, Field(0, validation_alias=AliasPath("a", "b", 0)))), '{"a":{"b":[N]}}'),
+        (Extras, '{"amount":N}'),
         (Pair, '["a",N]'),
         (Line, '{"schema":null,"payload":"{\\"amount\\":N}"}'),
         (Plain, '{"amount":N}'),

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import Any
 
 Schema = Mapping[str, Any]
+Path = tuple[str | int, ...]
 
 # These are bits. An enum's would cost more than the walk that they prune.
 MEMBERS, NUMBERS, ENCRYPTED = 1, 2, 4
 
 _NONE: Schema = {"type": "none"}
 _ANY: Schema = {"type": "any"}
-_DICT: Schema = {"type": "dict"}
 _OBJECTS = ("model-fields", "dataclass-args", "typed-dict")
 _TRANSPARENT = {"lax-or-strict": "lax_schema", "json-or-python": "json_schema", "call": "arguments_schema"}
 _INNER_SEPARATORS = re.compile(r"(?<=.)[_. -](?=.)")
@@ -80,6 +80,7 @@ class _Builder:
     def __init__(self) -> None:
         self.shapes: dict[frozenset[tuple[int, bool]], Shape] = {}
         self._definitions: dict[str, Schema] = {}
+        self._paths: dict[tuple[Path, int], Schema] = {}
 
     def shape(self, places: list[_Place]) -> Shape:
         leaves = [leaf for place in places for leaf in self._leaves(place, ())]
@@ -91,13 +92,21 @@ class _Builder:
         items = []
         for leaf in leaves:
             if leaf.schema["type"] in _OBJECTS:
-                _add_fields(shape, leaf, members)
-            else:
-                items += [replace(leaf, schema=item) for item in _item_schemas(leaf.schema)]
+                _add_fields(shape, leaf, members, self._along)
+            items += [replace(leaf, schema=item) for item in _item_schemas(leaf.schema)]
         shape.members = {name: self.shape(found) for name, found in members.items()}
         shape.computed -= members.keys()
         shape.items = self.shape(items) if items else None
         return shape
+
+    def _along(self, path: Path, end: Schema) -> Schema:
+        """Returns a schema for the rest of an AliasPath. It is the same object each time, because ids name shapes."""
+        if not path:
+            return end
+        inner, step = self._along(path[1:], end), path[0]
+        made: Schema = {"type": "typed-dict", "fields": {step: {"schema": inner}}}
+        made = made if isinstance(step, str) else {"type": "list", "items_schema": inner}
+        return self._paths.setdefault((path, id(end)), made)
 
     def _leaves(self, place: _Place, refs: tuple[str, ...]) -> Iterator[_Place]:
         """Yields the schemas that decide which JSON is taken."""
@@ -137,13 +146,17 @@ def _check(place: _Place) -> None:
 
 
 def _item_schemas(schema: Schema) -> list[Schema]:
+    if schema["type"] in _OBJECTS:
+        return [schema["extras_schema"]] if "extras_schema" in schema else []
     if named := schema.get("arguments_schema") or schema.get("fields"):  # It is a named tuple.
         return [each["schema"] for each in named]
     found = schema.get("items_schema") or schema.get("values_schema") or []
     return found if isinstance(found, list) else [found]
 
 
-def _add_fields(shape: Shape, place: _Place, members: dict[str, list[_Place]]) -> None:
+def _add_fields(
+    shape: Shape, place: _Place, members: dict[str, list[_Place]], along: Callable[[Path, Schema], Schema]
+) -> None:
     schema, config = place.schema, place.config
     fields = schema["fields"] if isinstance(schema["fields"], dict) else {f["name"]: f for f in schema["fields"]}
     for name, each in fields.items():
@@ -155,7 +168,7 @@ def _add_fields(shape: Shape, place: _Place, members: dict[str, list[_Place]]) -
         if not paths or config.get("populate_by_name") or config.get("validate_by_name"):
             paths = [*paths, [name]]
         for path in paths:
-            members[path[0]].append(replace(place, schema=each["schema"] if len(path) == 1 else _DICT))
+            members[path[0]].append(replace(place, schema=along(tuple(path[1:]), each["schema"])))
         if each["schema"]["type"] == "default" or not each.get("required", schema.get("total", True)):
             reads, written = frozenset(path[0] for path in paths), each.get("serialization_alias", name)
             shape.defaults.append(Default(f"{place.owner}.{name}", reads, written, frozenset(map(spelling, reads))))

@@ -63,7 +63,7 @@ def deliver(session: Session | scoped_session[Any], handlers: Handlers, *, group
     A handler's exception undoes its event, and is raised.
     """
     session = sync_session(session, "deliver")
-    handlers._require_kind(is_async=False)
+    handlers._require_kind(is_async=False, has_decode=True)
     return _deliver(session, handlers, group, Sessions(session.connection().engine, type(session), _options(session)))
 
 
@@ -72,7 +72,7 @@ async def deliver_async(
 ) -> int:
     """This is deliver for an AsyncSession and async handlers."""
     session = async_session(session, "deliver")
-    handlers._require_kind(is_async=True)
+    handlers._require_kind(is_async=True, has_decode=True)
     engine, inner = (await session.connection()).engine, session.sync_session
     sessions = Sessions(engine.sync_engine, type(inner), _options(inner), engine, type(session))
     return await session.run_sync(_deliver, handlers, group, sessions)

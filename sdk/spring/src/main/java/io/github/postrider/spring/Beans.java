@@ -43,7 +43,9 @@ final class Beans {
         if (FOREIGN_TREES.stream().anyMatch(type.getName()::startsWith)) {
             return "is a tree of another JSON library than the service's mapper; convert it to a Map, or pass bytes";
         }
-        if (hasProperties || isLock(type) || find(type, JsonAutoDetect.class) != null
+        // A lazy entity's proxy has its data beside such an object.
+        boolean isMachinery = isLock(type) || type.getName().startsWith("org.hibernate.proxy.");
+        if (hasProperties || isMachinery || find(type, JsonAutoDetect.class) != null
                 || find(type, JsonIncludeProperties.class) != null) {
             return null;
         }

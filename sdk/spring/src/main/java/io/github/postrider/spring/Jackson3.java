@@ -92,7 +92,8 @@ record Jackson3(ObjectMapper mapper, ObjectMapper copy) implements Json.Mapper {
     /** Only a deserializer is given a context, so the answer is read from a dummy document. */
     @Override
     public Layout layout(Type declared, String typeId) throws IOException {
-        var question = new Question(copy.constructType(declared), typeId, copy.deserializationConfig().useRootWrapping());
+        boolean wrapsRoot = copy.deserializationConfig().useRootWrapping();
+        var question = new Question(copy.constructType(declared), typeId, wrapsRoot);
         return checked(() ->
                 copy.readerFor(Layout.class).withoutRootName().withAttribute(Question.class, question).readValue("0"));
     }
@@ -129,7 +130,8 @@ record Jackson3(ObjectMapper mapper, ObjectMapper copy) implements Json.Mapper {
             if (type.isContainerType() && reader.getClass().getName().startsWith("tools.jackson.")) {
                 return Layout.container(type.getRawClass(), type.isMapLikeType(), type.getContentType());
             }
-            if (!(reader instanceof BeanDeserializerBase bean) || bean.getValueInstantiator().canCreateUsingDelegate()) {
+            if (!(reader instanceof BeanDeserializerBase bean)
+                    || bean.getValueInstantiator().canCreateUsingDelegate()) {
                 return Layout.of(Layout.Kind.OTHER, type.getRawClass());
             }
             var properties = new ArrayList<Layout.Property>();
@@ -168,7 +170,8 @@ record Jackson3(ObjectMapper mapper, ObjectMapper copy) implements Json.Mapper {
         }
 
         @Override
-        public void serializeWithType(Object value, JsonGenerator out, SerializationContext context, TypeSerializer id) {
+        public void serializeWithType(
+                Object value, JsonGenerator out, SerializationContext context, TypeSerializer id) {
             serialize(value, out, context);
         }
     }

@@ -44,7 +44,7 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
         String reset = String.valueOf(base.get("auto.offset.reset")).strip();
         Assert.state(properties.start() != null || !reset.matches("(?i)latest|by_duration.*"), () ->
                 "spring.kafka.consumer.auto-offset-reset is " + reset + ", which the starter does not follow; set "
-                        + "postrider.start=latest to skip what a new group finds in its topics, or earliest to apply it");
+                        + "postrider.start=latest to skip the history of a new group, or earliest to apply it");
         Map<String, Object> producing = producers == null ? Map.of() : producers.getConfigurationProperties();
         Map<String, Object> administering = admins == null ? Map.of() : admins.getConfigurationProperties();
         var consumer = consumer(copy(base, Map.of()), properties.group());

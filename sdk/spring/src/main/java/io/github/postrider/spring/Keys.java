@@ -68,6 +68,12 @@ final class Keys {
         return new String(document, ISO_8859_1).contains(MARKER);
     }
 
+    /** Puts in each encrypted field's place what fits no string, number, bean or map. */
+    static byte[] spoil(byte[] document) {
+        return TOKEN.matcher(new String(document, ISO_8859_1))
+                .replaceAll(token -> token.group(1) == null ? "$0" : "[[]]").getBytes(ISO_8859_1);
+    }
+
     /** Without a schema registry's frame, a string that fails to decrypt may be text that an end user typed. */
     byte[] decrypt(byte[] document, List<String> eventIds, boolean framed) {
         // In this charset each byte is a character, so everything else keeps its bytes.

@@ -53,7 +53,7 @@ record PostriderProperties(
                     + "', which is not a topic's name; list names, and not patterns, with commas between them");
         }
         Assert.isTrue(ignoredTypes.stream().noneMatch(type -> type.length() > 1 && type.contains("*")),
-                "postrider.ignored-types takes no patterns; list names, or use * alone for all types without a handler");
+                "postrider.ignored-types takes no patterns; list names, or use * alone for all that have no handler");
         Assert.isTrue(!retryFor.isNegative() && !unknownTypeFor.isNegative(),
                 "postrider.retry-for and postrider.unknown-type-for cannot be negative");
     }

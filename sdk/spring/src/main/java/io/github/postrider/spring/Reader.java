@@ -119,7 +119,20 @@ final class Reader {
             value = keys.decrypt(value, eventIds(delivery), framed);
             isSecret = true;
         }
-        return new Payload(parse(value, type, framed, isSecret), isSecret);
+        Object payload = parse(value, type, framed, isSecret);
+        if (Keys.isMarked(value)) {
+            requireUnread(value, type);
+        }
+        return new Payload(payload, isSecret);
+    }
+
+    /** Where the layout is unknown, as under JsonUnwrapped, only a trial shows whether an encrypted field is read. */
+    private void requireUnread(byte[] value, Type type) {
+        try {
+            json.read(Keys.spoil(value), type);
+        } catch (IOException e) {
+            throw Failure.undecodable("a field that the handler reads is encrypted; set postrider.key-file");
+        }
     }
 
     private Object parse(byte[] value, Type type, boolean framed, boolean isSecret) {
@@ -163,7 +176,7 @@ final class Reader {
         return ByteBuffer.allocate(frame + plain.length).put(value, 0, frame).put(plain).array();
     }
 
-    /** An id from a JSON header keeps its quotes, because inboxes hold it so. Fields are encrypted for the id inside. */
+    /** An id from a JSON header keeps its quotes, as inboxes hold it so. Fields are encrypted for the id inside. */
     private List<String> eventIds(Delivery delivery) {
         String id = Objects.requireNonNullElse(delivery.publishedId, delivery.id);
         return Stream.of(wrappers.headerText(id), id).distinct().toList();

@@ -42,8 +42,8 @@ final class Rounds implements AutoCloseable {
     CompletableFuture<Set<String>> checkGrants() {
         return submit(sql -> {
             Grants.check(sql, !properties.continueOnLoss());
-            return properties.continueOnLoss() ? Set.of()
-                    : new PositionTable(sql, properties.group()).read().keySet().stream().map(Row::stream).collect(toSet());
+            return properties.continueOnLoss() ? Set.of() : new PositionTable(sql, properties.group()).read().keySet()
+                    .stream().map(Row::stream).collect(toSet());
         });
     }
 

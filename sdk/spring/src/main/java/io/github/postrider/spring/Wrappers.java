@@ -144,8 +144,8 @@ record Wrappers(Json json) {
         if (inside.containsAll(beside)) {
             return true;
         }
-        throw Failure.undecodable(
-                "the handler's type has fields both beside and inside the member payload; describe only one of the two");
+        throw Failure.undecodable("the handler's type has fields both beside and inside the member payload; "
+                + "describe only one of the two");
     }
 
     private Layer open(byte[] value) {
@@ -168,11 +168,11 @@ record Wrappers(Json json) {
             return Kind.SCHEMA;
         }
         // The relay writes the payload first, and no column becomes an object.
-        return members.keySet().iterator().next().equals("payload")
-                && members.values().stream().skip(1).noneMatch(column -> first(column) == '{') ? Kind.FIELDS : Kind.NONE;
+        boolean hasColumns = members.values().stream().skip(1).noneMatch(column -> first(column) == '{');
+        return hasColumns && members.keySet().iterator().next().equals("payload") ? Kind.FIELDS : Kind.NONE;
     }
 
-    /** Returns the object or array that a value holds as text. Scalars stay, because hex digits can read as a number. */
+    /** Returns the object or array that a value holds as text. Scalars stay, as hex digits can read as a number. */
     private byte[] plain(byte[] value) {
         if (isDocument(value)) {
             return value;

@@ -175,7 +175,8 @@ class ConsumerTest extends OnKafka {
         var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
         var intake = new Intake(client, properties.replayTopic(), backlog, false);
         var positions = new Positions(properties, intake, backlog, null, null, null, null);
-        try (var member = new Member(client, properties, backlog, null, intake, positions, Duration.ZERO, new Latest())) {
+        try (var member = new Member(client, properties, backlog, null, intake, positions, Duration.ZERO,
+                new Latest())) {
             await(() -> {
                 member.step();
                 return "it cannot reach Kafka".equals(member.error());

@@ -11,6 +11,7 @@ import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import com.fasterxml.jackson.annotation.JsonUnwrapped;
 import io.github.postrider.spring.EventHandler.Event;
 import jakarta.annotation.Nullable;
 import jakarta.validation.constraints.Size;
@@ -81,6 +82,14 @@ class PayloadCasesTest {
 
     record Card(BigDecimal netAmount, Map<String, Object> details) implements Payment {}
 
+    static class Flat {
+        @JsonUnwrapped public Inner inner;
+    }
+
+    static class Inner {
+        public Address address;
+    }
+
     static class Received {
         Object payload;
 
@@ -100,6 +109,7 @@ class PayloadCasesTest {
         @PostriderHandler("defaults") void on(Defaults it) { payload = it; }
         @PostriderHandler("hidden") void on(Hidden it) { payload = it; }
         @PostriderHandler("delegated") void on(Delegated it) { payload = it; }
+        @PostriderHandler("flat") void on(Flat it) { payload = it; }
         @PostriderHandler("payment") void on(Payment it) { payload = it; }
     }
 
@@ -120,7 +130,8 @@ class PayloadCasesTest {
     @SuppressWarnings("unchecked")
     static Stream<Named<Map<String, Object>>> cases() throws Exception {
         var file = JsonParserFactory.getJsonParser().parseMap(Files.readString(Path.of("../payload-cases.json")));
-        return ((List<Map<String, Object>>) file.get("cases")).stream().map(it -> Named.of((String) it.get("name"), it));
+        return ((List<Map<String, Object>>) file.get("cases")).stream()
+                .map(it -> Named.of((String) it.get("name"), it));
     }
 
     @ParameterizedTest
@@ -144,6 +155,9 @@ class PayloadCasesTest {
         assertThat(handle("aliased", of("{'last_name':'L','x':1}"))).isEqualTo(new Aliased("L"));
         assertThat(handle("delegated", of("{'first_name':'A'}"))).isEqualTo(new Delegated("A"));
         assertThat(handle("defaults", of("{'x':1}"))).hasFieldOrPropertyWithValue("currency", "EUR");
+        context.getBean(Handlers.class).useKeys(null);
+        String escapes = "\\n".repeat(500_000);
+        assertThat(handle("flat", of("{'card':{'$encrypted':'x'},'note':'" + escapes + "'}"))).isInstanceOf(Flat.class);
         assertThat(handle("nullable", of(null))).isNull();
         assertThat(handle("bytes", of("\0\0\0\0\7x"))).isEqualTo("\0\0\0\0\7x".getBytes(UTF_8));
         assertThat(handle("payment", of("{'schema':null,'payload':{'netAmount':99999999999999.990,'kind':'card'}}")))
@@ -157,6 +171,7 @@ class PayloadCasesTest {
         assertThat(reason("payment", of("{'kind':'card','net_amount':1}"))).contains("payload.netAmount");
         assertThat(reason("payment", of("{'kind':'card','details':{'$encrypted':'x'}}"))).contains("is encrypted");
         assertThat(reason("payment", of("{'kind':'cash'}"))).contains("cannot be decoded");
+        assertThat(reason("flat", of("{'address':{'$encrypted':'x'}}"))).contains("is encrypted");
         assertThat(reason("orders", of("{'sku':'TEA'}"))).contains("batches are not supported");
         assertThat(reason("bytes", of(null))).contains("tombstone");
         assertThat(reason("map", of(null))).contains("tombstone");
@@ -228,7 +243,8 @@ class PayloadCasesTest {
     }
 
     private static Delivery identified(String value, Map<?, ?> headers) {
-        var record = new ConsumerRecord<byte[], byte[]>("events", 0, 0, null, value == null ? null : value.getBytes(UTF_8));
+        byte[] bytes = value == null ? null : value.getBytes(UTF_8);
+        var record = new ConsumerRecord<byte[], byte[]>("events", 0, 0, null, bytes);
         headers.forEach((name, text) -> record.headers().add((String) name, ((String) text).getBytes(UTF_8)));
         var delivery = new Delivery(record, "g.replay");
         context.getBean(Handlers.class).identify(delivery);
