@@ -34,6 +34,9 @@ func unwrap(e *Event, ids inbox.IDSource) error {
 	e.Headers = slices.DeleteFunc(e.Headers, func(h Header) bool { return h.Name == "content-type" || h.Name == cloudevents.WrappedHeader })
 	e.Headers = append(e.Headers, Header{Name: "content-type", Value: []byte(event.ContentType)},
 		Header{Name: "ce_id", Value: []byte(event.ID)}, Header{Name: "ce_source", Value: []byte(event.Source)})
+	if event.DataRef != "" {
+		e.Headers = append(e.Headers, Header{Name: "ce_dataref", Value: []byte(event.DataRef)})
+	}
 	return nil
 }
 

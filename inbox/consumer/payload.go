@@ -24,13 +24,13 @@ var encryptedField = regexp.MustCompile(`\{\s*"\$encrypted"\s*:\s*"[^"\\]*"\s*\}
 // decodeEvent fails where encoding/json would leave fields empty without a word.
 func decodeEvent[T any](e Event) (body T, err error) {
 	t, value := reflect.TypeFor[T](), e.Payload
-	s := shapeOf(t)
+	s, hasDataRef := shapeOf(t), e.Header("ce_dataref") != nil
 	if s.isStruct && !s.isCustom && isStructured(e) && !slices.ContainsFunc([]string{"specversion", "data", "data_base64"}, s.reads) {
 		event, err := cloudevents.Parse(wrapper.Plain(value))
 		if err != nil {
 			return body, &misfit{reason: err.Error()}
 		}
-		value = event.Data
+		value, hasDataRef = event.Data, event.DataRef != ""
 	}
 	frame, _ := wrapper.CutFrame(value)
 	if value != nil {
@@ -50,6 +50,9 @@ func decodeEvent[T any](e Event) (body T, err error) {
 			return body, &misfit{reason: "a field that the handler reads is encrypted; set Options.Decrypt"}
 		}
 		return body, err
+	}
+	if hasDataRef {
+		return body, &misfit{reason: "the CloudEvent is no tombstone, because its data is at its dataref, which this consumer does not fetch"}
 	}
 	canBeNil := slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface}, t.Kind())
 	if !canBeNil && (!s.isStruct || len(s.fields) > 0 || s.requires) {

@@ -18,8 +18,8 @@ const (
 
 // Event is what a consumer needs of a CloudEvent.
 type Event struct {
-	ID, Source, Type, ContentType string
-	Data                          []byte // nil if the event has none
+	ID, Source, Type, ContentType, DataRef string
+	Data                                   []byte // nil if the event has none
 }
 
 // Structured reports whether a content type announces the format.
@@ -56,14 +56,14 @@ func Format(attributes map[string]string, data []byte) []byte {
 // Parse reads an event. Its errors never quote the value.
 func Parse(value []byte) (Event, error) {
 	doc := struct {
-		SpecVersion, ID, Source, Type, DataContentType string
-		Data                                           json.RawMessage
-		Base64                                         []byte `json:"data_base64"`
+		SpecVersion, ID, Source, Type, DataContentType, DataRef string
+		Data                                                    json.RawMessage
+		Base64                                                  []byte `json:"data_base64"`
 	}{DataContentType: "application/json"}
 	if json.Unmarshal(value, &doc) != nil || doc.SpecVersion == "" || doc.ID == "" {
 		return Event{}, errors.New("the value is not a CloudEvent in JSON format")
 	}
-	e := Event{ID: doc.ID, Source: doc.Source, Type: doc.Type, ContentType: doc.DataContentType, Data: doc.Data}
+	e := Event{ID: doc.ID, Source: doc.Source, Type: doc.Type, ContentType: doc.DataContentType, DataRef: doc.DataRef, Data: doc.Data}
 	switch {
 	case doc.Base64 != nil:
 		e.Data = doc.Base64

@@ -16,7 +16,7 @@ from pydantic_core import to_json, to_jsonable_python
 from typing_extensions import TypedDict
 
 from postrider import Handlers
-from postrider._errors import RejectedError, reason
+from postrider._errors import RejectedError, UnknownTypeError, reason
 from postrider._reader import Reader
 from postrider._record import Record
 
@@ -84,6 +84,8 @@ def test_a_mangled_value_is_handled_or_undecodable():
                 handled += bool(receive(TYPES[case["into"]], bytes(value), case.get("headers", OWN), key_file=KEYS))
             except RejectedError as error:
                 assert error.error_class == "undecodable"
+            except UnknownTypeError:  # The type was in the value.
+                continue
     assert handled > 10
     for deep in ("[" * 100_000, '{"payload":' * 100_000, '{"$encrypted":"' + "\\" * 100_001):
         refusal(Order, deep, key_file=KEYS)
@@ -232,6 +234,7 @@ def test_a_validators_message_reveals_nothing_that_was_decrypted():
     kind = model(age=Annotated[int, BeforeValidator(int)])
     value = CASES["a decrypted value of the wrong type"]["value"]
     assert refusal(kind, value, key_file=KEYS).endswith("age: value_error")
+    refusal(kind, value, key_file=KEYS, decode=lambda record, cls: cls.model_validate_json(record.value))
 
 
 def test_every_enabled_key_decrypts(tmp_path):

@@ -63,8 +63,7 @@ def test_latest_skips_only_what_a_new_group_finds(shop):
     shop.send(0, "old")
     shop.send(1, "older")
     with shop.consuming({"auto.offset.reset": "latest"}, start="latest"):
-        until(lambda: shop.offsets() == {0: 1, 1: 1})
-        shop.send(2, "first")
+        shop.send(1, "first")
         shop.await_effects("first")
 
     shop.admin.create_partitions([NewPartitions(shop.name, 4)])[shop.name].result()

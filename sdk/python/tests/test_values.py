@@ -19,7 +19,7 @@ from test_decoding import model, receive
 
 from postrider import Handlers, write_event
 from postrider._payload import _as_json
-from postrider.testing import written_events
+from postrider.testing import deliver, written_events
 
 
 class Empty(BaseModel):
@@ -137,6 +137,17 @@ def test_a_sqlmodel_row_is_loaded_or_refused_and_is_no_handlers_type(db):
     for kind in (Item, list[Item]):
         with pytest.raises(TypeError, match="Item is a table"):
             Handlers().on("T", kind)
+
+
+@once_on("postgres")
+def test_deliver_keeps_the_digits_of_a_json_column(db):
+    db.create().execute("ALTER TABLE outbox_events ALTER payload TYPE json USING NULL")
+    handlers, got = Handlers(), []
+    handlers.on("T", list[Decimal])(lambda _, event: got.extend(map(str, event.payload)))
+    with Session(db.observer) as session:
+        write_event(session, "T", b"[0.12345678901234567890123, 1.10]", **KEY)
+        deliver(session, handlers)
+    assert got == ["0.12345678901234567890123", "1.10"]
 
 
 def generated(chance, depth):

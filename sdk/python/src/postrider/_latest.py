@@ -7,6 +7,7 @@ import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from ._errors import ConsumerError
+from ._position import now_in_milliseconds
 from ._settings import KAFKA_TIMEOUT
 
 log = logging.getLogger("postrider")
@@ -15,11 +16,12 @@ log = logging.getLogger("postrider")
 class Latest:
     """One commit covers all partitions of a topic, so one that has no offset later is new, and is read from its start.
 
-    The ends are taken before the member joins, so that what is written meanwhile is not passed over.
+    It begins with what has been written since the start, so that a service gets its own first events.
     """
 
     def __init__(self) -> None:
         self._ends: dict[str, list[TopicPartition]] | None = None
+        self._since = now_in_milliseconds()
 
     def find_ends(self, client: confluent_kafka.Consumer, topics: Iterable[str]) -> None:
         if self._ends is not None:
@@ -31,7 +33,7 @@ class Latest:
                 raise KafkaException(described.error)
             partitions = [TopicPartition(topic, n) for n in described.partitions]
             if partitions and not any(_committed(client, partitions)):
-                ends[topic] = [TopicPartition(topic, p.partition, _end(client, p)) for p in partitions]
+                ends[topic] = [TopicPartition(topic, p.partition, _end(client, p, self._since)) for p in partitions]
         self._ends = ends
 
     def commit(self, client: confluent_kafka.Consumer) -> None:
@@ -53,7 +55,10 @@ def _committed(client: confluent_kafka.Consumer, partitions: list[TopicPartition
     return [p.offset >= 0 for p in found]
 
 
-def _end(client: confluent_kafka.Consumer, partition: TopicPartition) -> int:
+def _end(client: confluent_kafka.Consumer, partition: TopicPartition, since: int) -> int:
     if not (bounds := client.get_watermark_offsets(partition, timeout=KAFKA_TIMEOUT)) or bounds[1] < 0:
         raise ConsumerError(f"Kafka does not tell the end of {partition.topic}[{partition.partition}]")
-    return bounds[1]
+    [newer] = client.offsets_for_times([TopicPartition(partition.topic, partition.partition, since)], KAFKA_TIMEOUT)
+    if newer.error:
+        raise KafkaException(newer.error)
+    return bounds[1] if newer.offset < 0 else min(bounds[1], newer.offset)

@@ -16,6 +16,8 @@ from ._record import TYPE_HEADERS, Record, sourced_id
 from ._shape import Shape
 from ._wrappers import cloud_event, cut_frame, header_text, is_document, unwrap, wrapped_identity
 
+_DATAREF = "the CloudEvent is no tombstone, because its data is at its dataref, which this consumer does not fetch"
+
 
 @dataclass(frozen=True)
 class ConsumerRecord:
@@ -50,12 +52,8 @@ class Reader:
         """Runs in a worker, because it can parse the value."""
         if record.is_identified or record.is_discard or record.raw_headers is None:
             return
-        if (
-            record.headers.get("event_id")
-            and record.type[:1].isalpha()
-            and record.type != "null"
-            and not self._identify
-        ):
+        has_plain_type = record.type[:1].isalpha() and record.type != "null"
+        if record.headers.get("event_id") and has_plain_type and not self._identify:
             record.published_id = record.id  # The relay's plain headers have said it all.
             return
         event_id, source, event_type = _find_identity(record)
@@ -80,7 +78,7 @@ class Reader:
         if decoder.takes_bytes or self.decode:
             value = frame + self._decrypt(record, body, framed) if is_document(body) else value
             if self.decode and not decoder.takes_bytes:
-                decoded = _call(self.decode, _public(record, value), decoder.model)
+                decoded = _call(self.decode, _public(record, value), decoder.model, is_secret)
                 if not isinstance(decoded, bytes | None):
                     return self._adopt(record, decoder, decoded, encrypted=is_secret, framed=framed)
                 value = decoded
@@ -145,6 +143,8 @@ def _is_structured(record: Record) -> bool:
 
 
 def _without_cloud_event(record: Record, decoder: Decoder) -> bytes | None:
+    if record.value is None and "ce_dataref" in record.headers:
+        raise RejectedError("undecodable", _DATAREF)
     if record.value is None or not _is_structured(record):
         return record.value
     shape = decoder.shape if decoder.is_ready() else Shape()
@@ -155,6 +155,8 @@ def _without_cloud_event(record: Record, decoder: Decoder) -> bytes | None:
         return record.value
     if not (event := cloud_event(record.value)):
         raise RejectedError("undecodable", "the value is not a CloudEvent in JSON format")
+    if event.has_dataref and event.data in (None, b"null"):
+        raise RejectedError("undecodable", _DATAREF)
     return event.data
 
 
@@ -176,9 +178,10 @@ def _as_text(value: object) -> str:
     return str(value).encode().decode()
 
 
-def _call(decode: Decode, record: ConsumerRecord, model: object) -> object:
+def _call(decode: Decode, record: ConsumerRecord, model: object, is_secret: bool) -> object:
     """Any other error is retried as a handler's is, because a registry may be down."""
     try:
         return decode(record, model)
     except ValueError as error:
-        raise RejectedError("undecodable", f"decode raised {type(error).__name__}", reason(error)) from None
+        detail = "" if is_secret else reason(error)  # It can quote what was decrypted.
+        raise RejectedError("undecodable", f"decode raised {type(error).__name__}", detail) from None

@@ -29,6 +29,7 @@ class CloudEvent:
     source: str
     type: str
     data: bytes | None
+    has_dataref: bool
 
 
 def members(value: bytes) -> dict[str, bytes]:
@@ -85,7 +86,13 @@ def cloud_event(value: bytes) -> CloudEvent | None:
             data = json.loads(data).encode()
     except ValueError:
         return None
-    return CloudEvent(text_of(found["id"]), text_of(found.get("source")), text_of(found.get("type")), data)
+    return CloudEvent(
+        text_of(found["id"]),
+        text_of(found.get("source")),
+        text_of(found.get("type")),
+        data,
+        bool(text_of(found.get("dataref"))),
+    )
 
 
 def wrapped_identity(value: bytes, type_names: tuple[str, ...]) -> tuple[str, str]:
@@ -140,7 +147,9 @@ def _open(value: bytes) -> tuple[Kind | None, dict[str, bytes]]:
     if len(outer) == 2 and (outer.get("schema") == b"null" or "type" in members(outer.get("schema", b""))):
         return "schema", outer
     first, *columns = outer  # The relay writes the payload first, and no column becomes an object.
-    return "fields" if first == "payload" and not any(outer[n].startswith(b"{") for n in columns) else None, outer
+    return "fields" if first == "payload" and columns and not any(
+        outer[n].startswith(b"{") for n in columns
+    ) else None, outer
 
 
 def _plain(value: bytes) -> bytes:

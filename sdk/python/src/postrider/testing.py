@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from sqlalchemy import text
+from sqlalchemy import Connection, TextClause, text
 from sqlalchemy.exc import InvalidRequestError
 from sqlalchemy.orm import Session, scoped_session
 
@@ -24,8 +24,10 @@ if TYPE_CHECKING:
 
 __all__ = ["WrittenEvent", "deliver", "deliver_async", "written_events", "written_events_async"]
 
-_EVENTS = """SELECT event_id, event_type, aggregate_type, aggregate_id, topic, message_key, headers, payload
-    FROM outbox_events WHERE {} ORDER BY id"""
+_EVENTS = """SELECT event_id, event_type, aggregate_type, aggregate_id, topic, message_key, headers, payload,
+    {} AS json_text FROM outbox_events WHERE {} ORDER BY id"""
+# PostgreSQL's drivers parse a JSON column, which would round its numbers.
+_JSON_TEXT = "CASE WHEN CAST(pg_typeof(payload) AS text) IN ('json', 'jsonb') THEN CAST(payload AS text) END"
 _NOW = {"postgres": "clock_timestamp()", "sqlite": "strftime('%Y-%m-%dT%H:%M:%fZ', 'now')"}
 _UNAPPLIED = """NOT EXISTS (SELECT 1 FROM inbox_events
     WHERE consumer_group = :group AND inbox_events.event_id = outbox_events.event_id)"""
@@ -47,7 +49,7 @@ def written_events(session: Session | scoped_session[Any]) -> list[WrittenEvent]
     """Returns the events that the session can see, oldest first, whether or not they are due or sent."""
     session = sync_session(session, "written_events")
     session.flush()  # A hook may write more.
-    return [_written(row) for row in session.execute(text(_EVENTS.format("1 = 1")))]
+    return [_written(row) for row in session.execute(_select(session.connection(), "1 = 1"))]
 
 
 async def written_events_async(session: AsyncSession | async_scoped_session[Any]) -> list[WrittenEvent]:
@@ -78,6 +80,10 @@ async def deliver_async(
     return await session.run_sync(_deliver, handlers, group, sessions)
 
 
+def _select(connection: Connection, condition: str) -> TextClause:
+    return text(_EVENTS.format(_JSON_TEXT if database_of(connection.dialect) == "postgres" else "NULL", condition))
+
+
 def _options(session: Session) -> dict[str, Any]:
     return {"autoflush": session.autoflush, "expire_on_commit": session.expire_on_commit, "info": session.info}
 
@@ -86,7 +92,7 @@ def _deliver(session: Session, handlers: Handlers, group: str, sessions: Session
     session.flush()
     connection, inbox = session.connection(), Inbox(sessions, handlers, group)
     now = _NOW.get(database_of(connection.dialect), "UTC_TIMESTAMP(6)")
-    due = text(_EVENTS.format(f"(status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at <= {now}) AND {_UNAPPLIED}"))
+    due = _select(connection, f"(status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at <= {now}) AND {_UNAPPLIED}")
     applied = 0
     for _ in range(_MAX_ROUNDS):
         before = applied
@@ -117,9 +123,7 @@ def _refresh(session: Session) -> None:
 def _written(row: Any) -> WrittenEvent:  # noqa: ANN401 - It is a row of _EVENTS.
     headers = json.loads(row.headers) if isinstance(row.headers, str | bytes) else row.headers
     texts = {name: value if isinstance(value, str) else json.dumps(value) for name, value in (headers or {}).items()}
-    payload = row.payload
-    if not isinstance(payload, str | bytes | bytearray | memoryview | None):  # The driver has parsed a JSON column.
-        payload = json.dumps(payload)
+    payload = row.json_text or row.payload
     payload = payload.encode() if isinstance(payload, str) else None if payload is None else bytes(payload)
     key = row.aggregate_id if row.message_key is None else row.message_key
     return WrittenEvent(row.event_id, row.event_type, key, texts, payload)

@@ -55,6 +55,12 @@ final class Beans {
                         + "; use a record or add getters, or mark the field @JsonIgnore").orElse(null);
     }
 
+    static boolean hasTypeId(Class<?> type) {
+        var info = find(type, JsonTypeInfo.class);
+        return info != null && info.use() != JsonTypeInfo.Id.NONE
+                && info.include() != JsonTypeInfo.As.EXTERNAL_PROPERTY;
+    }
+
     static boolean changesReading(Function<Class<? extends Annotation>, Annotation> property) {
         return CHANGE_READING.stream().anyMatch(annotation -> property.apply(annotation) != null);
     }

@@ -75,7 +75,9 @@ record Inspection(Json json, boolean framed) {
             String member = unread.get(i);
             String spelling = object.get(member) == null ? null : spelling(member);
             for (Property property : absent) {
-                if (spelling(property.name()).equals(spelling)) {
+                // Jackson names the property of a field isActive after its getter, and so without "is".
+                String own = spelling(property.name());
+                if (own.equals(spelling) || (("is" + own).equals(spelling) && Beans.has(bean.type(), member))) {
                     throw Failure.undecodable(path + "." + property.name() + " would stay empty, because the payload "
                             + "spells it " + Delivery.printable(member.substring(0, Math.min(member.length(), 64)))
                             + "; add @JsonAlias, or override spring.jackson.property-naming-strategy with @JsonNaming");

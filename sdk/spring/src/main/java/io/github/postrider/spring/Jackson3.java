@@ -152,7 +152,11 @@ record Jackson3(ObjectMapper mapper, ObjectMapper copy) implements Json.Mapper {
             boolean isBean = usual instanceof BeanSerializerBase || usual instanceof ToEmptyObjectSerializer;
             String loss = !isBean ? null : Beans.loss(bean.getBeanClass(), usual.properties().hasNext()
                     || bean.get().findAnyGetter() != null || config.findMixInClassFor(bean.getBeanClass()) != null);
-            return loss == null ? usual : new Refusal(loss);
+            if (loss != null) {
+                return new Refusal(loss);
+            }
+            return usual instanceof BeanSerializerBase plain && Beans.hasTypeId(bean.getBeanClass())
+                    ? new Jackson3Subtype(plain) : usual;
         }
     }
 

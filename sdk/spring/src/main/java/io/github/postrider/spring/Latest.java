@@ -17,14 +17,19 @@ import org.slf4j.LoggerFactory;
 
 /**
  * Starts a group at the end of the topics that it has never read. One commit covers all partitions of a topic, so one
- * that has no offset later is new, and is read from its start. The ends are taken before the member joins, so that what
- * is written meanwhile is not passed over.
+ * that has no offset later is new, and is read from its start. It begins with what has been written since the
+ * application's start, so that a service gets its own first events.
  */
 final class Latest {
     private static final Logger log = LoggerFactory.getLogger(Latest.class);
     private static final Duration TIMEOUT = Duration.ofSeconds(10);
 
+    private final long since;
     private Map<String, Map<TopicPartition, Long>> ends;
+
+    Latest(long since) {
+        this.since = since;
+    }
 
     /** A topic with positions has been read, even if its offsets have expired or it was recreated. */
     void findEnds(Consumer<?, ?> client, Collection<String> topics, Set<String> knownStreams) {
@@ -37,7 +42,11 @@ final class Latest {
                     : client.partitionsFor(topic, TIMEOUT).stream()
                             .map(it -> new TopicPartition(topic, it.partition())).collect(toSet());
             if (!partitions.isEmpty() && isUnread(client, partitions)) {
-                found.put(topic, client.endOffsets(partitions, TIMEOUT));
+                var offsets = new HashMap<>(client.endOffsets(partitions, TIMEOUT));
+                client.offsetsForTimes(partitions.stream().collect(toMap(it -> it, it -> since)), TIMEOUT)
+                        .forEach((partition, newer) -> offsets.merge(
+                                partition, newer == null ? Long.MAX_VALUE : newer.offset(), Math::min));
+                found.put(topic, offsets);
             }
         }
         ends = found;

@@ -48,7 +48,7 @@ final class Poller {
     private final CountDownLatch stopping = new CountDownLatch(1);
     private final Rounds rounds;
     private final Gaps gaps;
-    private final Latest latest = new Latest();
+    private final Latest latest;
     private boolean singly;
     private volatile Duration leaving = LEAVING;
     private volatile Member member;
@@ -60,11 +60,12 @@ final class Poller {
 
     /** Returns at once, and connects in the background. */
     Poller(PostriderProperties properties, KafkaSettings kafka, Inbox inbox, Rounds rounds, Metrics metrics,
-            int concurrency, Function<Backlog, Worker> workerOf) {
+            Latest latest, int concurrency, Function<Backlog, Worker> workerOf) {
         this.properties = properties;
         this.kafka = kafka;
         this.inbox = inbox;
         this.rounds = rounds;
+        this.latest = latest;
         this.metrics = metrics;
         gaps = new Gaps(properties.group());
         var copies = new Semaphore(0);

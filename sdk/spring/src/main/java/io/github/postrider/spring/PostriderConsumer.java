@@ -93,7 +93,8 @@ public final class PostriderConsumer implements SmartLifecycle {
         if (metrics == null) {
             metrics = Libraries.MICROMETER ? MicrometerMetrics.of(context, properties.group()) : new Metrics();
         }
-        poller = new Poller(properties, kafka, inbox, new Rounds(dataSource, properties), metrics, concurrency,
+        poller = new Poller(properties, kafka, inbox, new Rounds(dataSource, properties), metrics,
+                new Latest(context.getStartupDate()), concurrency,
                 backlog -> new Worker(properties, backlog, inbox, tracing, metrics, context));
     }
 

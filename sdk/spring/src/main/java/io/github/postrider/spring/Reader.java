@@ -21,6 +21,8 @@ final class Reader {
     record Payload(Object value, boolean isSecret) {}
 
     private static final String CLOUD_EVENT = "application/cloudevents+json";
+    private static final String DATAREF =
+            "the CloudEvent is no tombstone, because its data is at its dataref, which this consumer does not fetch";
     private static final Identity UNKNOWN = new Identity("", "", "");
 
     private final Json json;
@@ -189,6 +191,9 @@ final class Reader {
 
     private byte[] withoutCloudEvent(Delivery delivery, Type type) {
         byte[] value = delivery.record.value();
+        if (value == null && delivery.hasHeader("ce_dataref")) {
+            throw Failure.undecodable(DATAREF);
+        }
         if (value == null || !isStructured(delivery)) {
             return value;
         }
@@ -203,6 +208,9 @@ final class Reader {
         CloudEvent event = wrappers.cloudEvent(value);
         if (event == null) {
             throw Failure.undecodable("the value is not a CloudEvent in JSON format");
+        }
+        if (event.hasDataref() && Wrappers.isNull(event.data())) {
+            throw Failure.undecodable(DATAREF);
         }
         return event.data();
     }

@@ -19,7 +19,7 @@ record Wrappers(Json json) {
     record Identity(String id, String source, String type) {}
 
     /** The data is null if there is none. */
-    record CloudEvent(Identity identity, byte[] data) {}
+    record CloudEvent(Identity identity, byte[] data, boolean hasDataref) {}
 
     /** An application's own payload can have the shape FIELDS too. */
     private enum Kind { NONE, ENVELOPE, EVENTUATE, SCHEMA, FIELDS }
@@ -91,7 +91,8 @@ record Wrappers(Json json) {
                 && !text.apply("datacontenttype").matches("(?i)|[^;]*[/+]json\\s*(;.*)?")) {
             data = json.string(data).getBytes(UTF_8);
         }
-        return new CloudEvent(new Identity(text.apply("id"), text.apply("source"), text.apply("type")), data);
+        return new CloudEvent(new Identity(text.apply("id"), text.apply("source"), text.apply("type")), data,
+                !text.apply("dataref").isEmpty());
     }
 
     /** Returns what the wrappers around a payload say of its event. */
@@ -168,7 +169,8 @@ record Wrappers(Json json) {
             return Kind.SCHEMA;
         }
         // The relay writes the payload first, and no column becomes an object.
-        boolean hasColumns = members.values().stream().skip(1).noneMatch(column -> first(column) == '{');
+        boolean hasColumns = members.size() > 1
+                && members.values().stream().skip(1).noneMatch(column -> first(column) == '{');
         return hasColumns && members.keySet().iterator().next().equals("payload") ? Kind.FIELDS : Kind.NONE;
     }
 

@@ -176,7 +176,7 @@ class ConsumerTest extends OnKafka {
         var intake = new Intake(client, properties.replayTopic(), backlog, false);
         var positions = new Positions(properties, intake, backlog, null, null, null, null);
         try (var member = new Member(client, properties, backlog, null, intake, positions, Duration.ZERO,
-                new Latest())) {
+                new Latest(0))) {
             await(() -> {
                 member.step();
                 return "it cannot reach Kafka".equals(member.error());

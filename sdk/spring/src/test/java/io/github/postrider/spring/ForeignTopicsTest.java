@@ -60,6 +60,15 @@ class ForeignTopicsTest extends OnKafka {
         }
     }
 
+    /** Writes while the application starts, before its consumer does. */
+    static class Early {
+        static Runnable send;
+
+        Early() {
+            send.run();
+        }
+    }
+
     private void produce(String key, String value, String messageId) throws Exception {
         var settings = Map.<String, Object>of("bootstrap.servers", brokers);
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
@@ -92,9 +101,8 @@ class ForeignTopicsTest extends OnKafka {
     void latestSkipsOnlyWhatANewGroupFinds() throws Exception {
         send(0, "old");
         send(1, "older");
-        start(List.of(), "postrider.start=latest", "spring.kafka.consumer.auto-offset-reset=latest");
-        await(() -> committed(0) > 0 && committed(1) > 0);
-        send(1, "first");
+        Early.send = () -> send(1, "first");
+        start(List.of(Early.class), "postrider.start=latest", "spring.kafka.consumer.auto-offset-reset=latest");
         await(() -> applied.contains("first"));
 
         consumer.stop();

@@ -82,6 +82,15 @@ class PayloadCasesTest {
 
     record Card(BigDecimal netAmount, Map<String, Object> details) implements Payment {}
 
+    static class Flagged {
+        public String sku;
+        private boolean isActive;
+
+        public void setActive(boolean active) {
+            isActive = active;
+        }
+    }
+
     static class Flat {
         @JsonUnwrapped public Inner inner;
     }
@@ -109,6 +118,7 @@ class PayloadCasesTest {
         @PostriderHandler("defaults") void on(Defaults it) { payload = it; }
         @PostriderHandler("hidden") void on(Hidden it) { payload = it; }
         @PostriderHandler("delegated") void on(Delegated it) { payload = it; }
+        @PostriderHandler("flagged") void on(Flagged it) { payload = it; }
         @PostriderHandler("flat") void on(Flat it) { payload = it; }
         @PostriderHandler("payment") void on(Payment it) { payload = it; }
     }
@@ -158,6 +168,7 @@ class PayloadCasesTest {
         context.getBean(Handlers.class).useKeys(null);
         String escapes = "\\n".repeat(500_000);
         assertThat(handle("flat", of("{'card':{'$encrypted':'x'},'note':'" + escapes + "'}"))).isInstanceOf(Flat.class);
+        assertThat(handle("patch", of("{'isAge':true}"))).hasFieldOrPropertyWithValue("age", null);
         assertThat(handle("nullable", of(null))).isNull();
         assertThat(handle("bytes", of("\0\0\0\0\7x"))).isEqualTo("\0\0\0\0\7x".getBytes(UTF_8));
         assertThat(handle("payment", of("{'schema':null,'payload':{'netAmount':99999999999999.990,'kind':'card'}}")))
@@ -171,6 +182,7 @@ class PayloadCasesTest {
         assertThat(reason("payment", of("{'kind':'card','net_amount':1}"))).contains("payload.netAmount");
         assertThat(reason("payment", of("{'kind':'card','details':{'$encrypted':'x'}}"))).contains("is encrypted");
         assertThat(reason("payment", of("{'kind':'cash'}"))).contains("cannot be decoded");
+        assertThat(reason("flagged", of("{'sku':'s','isActive':true}"))).contains("spells it isActive");
         assertThat(reason("flat", of("{'address':{'$encrypted':'x'}}"))).contains("is encrypted");
         assertThat(reason("orders", of("{'sku':'TEA'}"))).contains("batches are not supported");
         assertThat(reason("bytes", of(null))).contains("tombstone");

@@ -261,7 +261,7 @@ class PositionsTest extends OnKafka {
                 var rounds = new Rounds(service.bean(DataSource.class), properties);
                 var member = new Member(client, properties, backlog, parked, intake,
                         new Positions(properties, intake, backlog, parked, logs, rounds, new Gaps(topic)),
-                        Duration.ofDays(1), new Latest())) {
+                        Duration.ofDays(1), new Latest(0))) {
             await(() -> {
                 member.step();
                 return refused.get() > 0 && committed(0) == 2;

@@ -9,6 +9,7 @@ import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import com.fasterxml.jackson.annotation.JsonTypeName;
 import com.fasterxml.jackson.annotation.JsonValue;
 import io.github.postrider.spring.test.TestEvents;
 import java.math.BigDecimal;
@@ -76,6 +77,20 @@ class WrittenValuesTest {
         @JsonValue String text = "c";
     }
 
+    @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "kind")
+    interface Payment {}
+
+    @JsonTypeName("cash")
+    record Cash(Payment change) implements Payment {}
+
+    @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, include = JsonTypeInfo.As.EXISTING_PROPERTY, property = "kind")
+    record Tagged(String kind) {}
+
+    @JsonTypeInfo(use = JsonTypeInfo.Id.DEDUCTION)
+    record Deduced(int n) {}
+
+    record Untagged(@JsonTypeInfo(use = JsonTypeInfo.Id.NONE) Payment payment) {}
+
     record Tree(BigDecimal decimal, BigInteger big, Instant time, byte[] bytes, String text, Money money,
             List<Tree> list, Map<String, Tree> map) {}
 
@@ -121,6 +136,18 @@ class WrittenValuesTest {
                 .containsOnly("{}");
         assertThat(json.text(List.of(new Unset(null), new Open(), new Code())))
                 .isEqualTo("[{\"total\":null},{\"a\":1},\"c\"]");
+    }
+
+    @Test
+    void aSubtypeKeepsItsIdWhereItsDeclaredTypeIsErased() {
+        var json = context.getBean(Json.class);
+        var cash = new Cash(null);
+        String tagged = "{\"kind\":\"cash\",\"change\":null}";
+        assertThat(json.text(cash)).isEqualTo(tagged);
+        assertThat(json.text(new Cash(cash))).isEqualTo(tagged.replace("null", tagged));
+        assertThat(json.text(new Holder(List.of(Map.of("a", cash))))).isEqualTo("{\"total\":[{\"a\":" + tagged + "}]}");
+        assertThat(json.text(List.of(new Untagged(cash), new Tagged("t"), new Deduced(1))))
+                .isEqualTo("[{\"payment\":{\"change\":null}},{\"kind\":\"t\"},{\"n\":1}]");
     }
 
     @Test
