@@ -7,8 +7,8 @@ require (
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
-	github.com/postrider/postrider v0.0.0-20270105111522-ca3746c3a170
-	github.com/postrider/postrider/payload v0.0.0-20270105111524-68aeb760c1e0
+	github.com/postrider/postrider v0.0.0-20270105113027-04645ee52231
+	github.com/postrider/postrider/payload v0.0.0-20270105113029-41bef8859a80
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
