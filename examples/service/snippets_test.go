@@ -135,13 +135,15 @@ type OrderShipped struct {
 func (o OrderShipped) carrier() string { return cmp.Or(o.Carrier, o.Courier) }
 
 func TestGuide_ChangedEventsDecodeAsItsTableSays(t *testing.T) {
-	for payload, want := range map[string]string{`{"courier":"DHL"}`: "DHL", `{"carrier":"DHL","added":1}`: "DHL", `{"shipper":"DHL"}`: ""} {
+	for payload, want := range map[string]string{`{"courier":"DHL"}`: "DHL", `{"carrier":"DHL","added":1}`: "DHL", `{"courier":"","shipper":"DHL"}`: ""} {
 		o, err := consumer.Decode[OrderShipped](consumer.Event{Payload: []byte(payload)})
 		require.NoError(t, err, payload)
 		require.Equal(t, want, o.carrier(), payload)
 	}
-	_, err := consumer.Decode[OrderShipped](consumer.Event{Payload: []byte(`{"carrier":7}`)})
-	require.True(t, consumer.IsPermanent(err))
+	for _, payload := range []string{`{"carrier":7}`, `{"shipper":"DHL"}`} {
+		_, err := consumer.Decode[OrderShipped](consumer.Event{Payload: []byte(payload)})
+		require.True(t, consumer.IsPermanent(err), payload)
+	}
 }
 
 func _() {
@@ -152,17 +154,10 @@ func _() {
 	use(options)
 }
 
-func requirePayload(e consumer.Event) error {
-	if e.Payload == nil {
-		return consumer.Permanent(errors.New("the event has no payload"))
-	}
-	return nil
-}
-
-func TestGuide_NullPayloadDecodesAsAZeroValueUnlessTheHandlerChecks(t *testing.T) {
-	o, err := consumer.Decode[OrderShipped](consumer.Event{})
+func TestGuide_OnlyAPointerReceivesATombstone(t *testing.T) {
+	o, err := consumer.Decode[*OrderShipped](consumer.Event{})
 	require.NoError(t, err)
-	require.Zero(t, o)
-	require.True(t, consumer.IsPermanent(requirePayload(consumer.Event{})))
-	require.NoError(t, requirePayload(consumer.Event{Payload: []byte("{}")}))
+	require.Nil(t, o)
+	_, err = consumer.Decode[OrderShipped](consumer.Event{})
+	require.True(t, consumer.IsPermanent(err))
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
-	"regexp"
 	"slices"
 
 	"github.com/postrider/postrider/internal/cloudevents"
@@ -18,8 +17,6 @@ var (
 	errAmbiguous = errors.New(`the handler's type has fields both beside and inside the value's member "payload"` + "\n" +
 		`give the type a field for "payload", or decode Event.Payload with json.Unmarshal`)
 )
-
-var encryptedField = regexp.MustCompile(`\{\s*"\$encrypted"\s*:\s*"[^"\\]*"\s*\}`)
 
 // decodeEvent fails where encoding/json would leave fields empty without a word.
 func decodeEvent[T any](e Event) (body T, err error) {
@@ -42,11 +39,14 @@ func decodeEvent[T any](e Event) (body T, err error) {
 	if err != nil || len(value) > 0 && (value[0] != 'n' || s.isCustom) {
 		// An encrypted field explains an error better than its JSON type does.
 		in := inspection{encrypted: bytes.Contains(value, []byte("$encrypted")), framed: frame != nil, lenient: err != nil}
+		if in.encrypted {
+			in.taken = map[string]bool{}
+		}
 		if _, m := in.check(s, value, 0); m != nil {
 			return body, m
 		}
-		// What an UnmarshalJSON method reads shows only in a trial, with a value that fits no string, number, struct or map.
-		if in.encrypted && err == nil && unmarshalLayer(t, encryptedField.ReplaceAll(value, []byte("[[]]"))).err != nil {
+		// What an UnmarshalJSON method reads shows only in a trial.
+		if in.encrypted && err == nil && unmarshalLayer(t, in.spoil(value)).err != nil {
 			return body, &misfit{reason: "a field that the handler reads is encrypted; set Options.Decrypt"}
 		}
 		return body, err

@@ -98,6 +98,16 @@ func (s *shipping) UnmarshalJSON(text []byte) error {
 	return err
 }
 
+// secret is empty while it is encrypted.
+type secret string
+
+func (s *secret) UnmarshalJSON(text []byte) error {
+	if text[0] == '{' {
+		return nil
+	}
+	return json.Unmarshal(text, (*string)(s))
+}
+
 func TestDecode_ChecksOnlyWhatTheTypeLeavesToEncodingJSON(t *testing.T) {
 	t.Parallel()
 	const encrypted = `{"$encrypted":"AQ=="}`
@@ -112,6 +122,7 @@ func TestDecode_ChecksOnlyWhatTheTypeLeavesToEncodingJSON(t *testing.T) {
 	decodes(t, struct{ Total cents }{cents{n: 0}}, `{"total":{}}`)
 	refuses[struct{ Total cents }](t, "none of the fields", `{"total":{"n":1}}`)
 	decodes(t, shipping{"Oslo"}, `{"address":{"city":"Oslo"},"card":`+encrypted+`}`)
+	decodes(t, struct{ Phone secret }{}, `{"phone":`+encrypted+`}`)
 	refuses[shipping](t, "encrypted", `{"address":`+encrypted+`}`)
 	refuses[node](t, `"Next.Next"`, `{"next":{"next":{"sku":"TEA"}}}`)
 	refuses[map[string]order](t, "none of the fields", `{"TEA":{"a":1}}`)

@@ -3,6 +3,7 @@ package consumer
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -29,12 +30,16 @@ type inspection struct {
 	encrypted bool // The payload has the marker somewhere.
 	framed    bool // A string can be an encrypted field too.
 	lenient   bool // Only encrypted fields are looked for.
+
+	taken map[string]bool // These encrypted fields go to a type that deals with them.
 }
 
 // check reads the first value of text in one pass, because it runs for every event, and returns what follows it.
 func (in inspection) check(s *shape, text []byte, depth int) (rest []byte, m *misfit) {
 	in.lenient = in.lenient || s.isCustom
 	switch {
+	case s.isCustom && !s.isStruct && s.items == nil && in.isEncrypted(text): // Such a type takes an object only on purpose.
+		in.taken[string(text[:jsonpath.End(text)])] = true
 	case s.isOpen || s.isRaw || in.lenient && !in.encrypted || depth > jsonpath.MaxDepth:
 	case in.isEncrypted(text):
 		return nil, &misfit{reason: stillEncrypted}
@@ -86,6 +91,18 @@ func (in inspection) checkObject(s *shape, text []byte, depth int) (rest []byte,
 		m = &misfit{reason: "the object has none of the fields of " + s.name + "; correct their names, or make them pointers if all may be absent"}
 	}
 	return rest[1:], m
+}
+
+var encryptedField = regexp.MustCompile(`\{\s*"\$encrypted"\s*:\s*"[^"\\]*"\s*\}`)
+
+// spoil puts in the place of each other encrypted field what fits no string, number, struct or map.
+func (in inspection) spoil(value []byte) []byte {
+	return encryptedField.ReplaceAllFunc(value, func(field []byte) []byte {
+		if in.taken[string(field)] {
+			return field
+		}
+		return []byte("[[]]")
+	})
 }
 
 func (s *shape) findMisspelled(filled []int, unread [][]byte) *misfit {
