@@ -91,13 +91,14 @@ type wire struct {
 	db          *sql.DB
 	dsn         string
 	untilCommit sync.Map // This is a set of connections.
+	commitsLeft atomic.Int32
 }
 
 func (w *world) overAWire(s server) *wire {
 	w.t.Helper()
 	l, host := &wire{}, s.host(w.t)
 	l.Proxy = testproxy.New(w.t, host, testproxy.Filter(func(c *testproxy.Conn, chunk []byte, isReply bool) {
-		if _, armed := l.untilCommit.Load(c); armed && !isReply && bytes.Contains(bytes.ToUpper(chunk), []byte("COMMIT")) {
+		if _, armed := l.untilCommit.Load(c); armed && !isReply && bytes.Contains(bytes.ToUpper(chunk), []byte("COMMIT")) && l.commitsLeft.Add(-1) >= 0 {
 			abandon(c)
 		}
 	}))
@@ -116,5 +117,8 @@ func abandon(c *testproxy.Conn) {
 // mute abandons the open connections.
 func (l *wire) mute() { l.Each(abandon) }
 
-// muteAtCommit abandons each open connection when its client sends COMMIT, which then does not reach the server.
-func (l *wire) muteAtCommit() { l.Each(func(c *testproxy.Conn) { l.untilCommit.Store(c, true) }) }
+// muteAtCommit abandons the first n open connections whose client sends COMMIT, which then does not reach the server.
+func (l *wire) muteAtCommit(n int32) {
+	l.commitsLeft.Store(n)
+	l.Each(func(c *testproxy.Conn) { l.untilCommit.Store(c, true) })
+}

@@ -46,7 +46,9 @@ func TestWatchdog_GivesUpSilentConnectionsOfALimitedPool(t *testing.T) {
 				})
 				w.await("all handlers", func() bool { return entered.Load() >= 3 })
 				if silentIn == "commit" {
-					wire.muteAtCommit()
+					// MySQL's driver keeps such a connection, so the pool's last one must go on working.
+					require.NoError(t, wire.db.Ping())
+					wire.muteAtCommit(3)
 				} else {
 					wire.mute()
 				}
