@@ -163,6 +163,6 @@ func TestManual_NamesEveryConsumerOption(t *testing.T) {
 	t.Parallel()
 	page := checkoutFile(t, "docs/reference/consumer.md")
 	for field := range reflect.TypeFor[consumer.Options]().Fields() {
-		assert.True(t, strings.Contains(page, "`"+field.Name+"`"), "the reference lacks %s", field.Name)
+		assert.True(t, !field.IsExported() || strings.Contains(page, "`"+field.Name+"`"), "the reference lacks %s", field.Name)
 	}
 }
