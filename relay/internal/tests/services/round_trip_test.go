@@ -113,7 +113,7 @@ func TestRoundTrip_TheManualsExamplesReadAvro(t *testing.T) {
 			t.Parallel()
 			url := os.Getenv("POSTRIDER_TEST_REGISTRY")
 			if url == "" && language == "spring" {
-				t.Skip("Apicurio's client needs the real registry, which the full tier starts")
+				t.Skip("POSTRIDER_TEST_REGISTRY is not set, and Apicurio's client needs the real registry")
 			} else if url == "" {
 				fake := srfake.New()
 				t.Cleanup(fake.Close)
