@@ -6,13 +6,11 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/internal/wrapper"
-	"github.com/postrider/postrider/outbox"
 )
 
 // unwrap replaces a structured CloudEvent with its data, and sets content-type, ce_id and ce_source to match. It leaves another
@@ -67,18 +65,16 @@ func sourcedID(e Event) string {
 // findBareIDs lets the inbox see an event as a duplicate if it has stored it without its source. The query is no part of
 // the handler's transaction, whose snapshot it would start.
 func (a *applier) findBareIDs(ctx context.Context, b batch) error {
-	var marks []string
 	var args []any
 	for _, j := range b {
 		if j.bareID != "" && isParkable(j.event.ID) && isParkable(j.bareID) {
 			args = append(args, j.bareID)
-			marks = append(marks, a.placeholder(len(args)))
 		}
 	}
 	if len(args) == 0 {
 		return nil
 	}
-	query := "SELECT event_id FROM inbox_events WHERE event_id IN (" + strings.Join(marks, ", ") + ") AND consumer_group = " + a.placeholder(len(args)+1)
+	query := numbered(a.Dialect, "SELECT event_id FROM inbox_events WHERE event_id IN (?"+strings.Repeat(", ?", len(args)-1)+") AND consumer_group = ?")
 	stored, err := readTexts(a.DB.QueryContext(ctx, query, append(args, a.Group)...))
 	if err != nil {
 		return fmt.Errorf("look up events in inbox_events: %w", err)
@@ -89,11 +85,4 @@ func (a *applier) findBareIDs(ctx context.Context, b batch) error {
 		}
 	}
 	return nil
-}
-
-func (o *Options) placeholder(n int) string {
-	if o.Dialect == outbox.Postgres {
-		return "$" + strconv.Itoa(n)
-	}
-	return "?"
 }

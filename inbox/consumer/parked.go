@@ -28,13 +28,7 @@ func newParkedTable(o *Options) parkedTable {
 	if o.standardInbox {
 		applied = "EXISTS (SELECT 1 FROM inbox_events e WHERE e.consumer_group = p.consumer_group AND e.event_id = p.event_id)"
 	}
-	bind := func(query string) string {
-		query = strings.ReplaceAll(query, "TABLE", quoted)
-		for n := 1; d == outbox.Postgres && strings.Contains(query, "?"); n++ {
-			query = strings.Replace(query, "?", "$"+strconv.Itoa(n), 1)
-		}
-		return query
-	}
+	bind := func(query string) string { return numbered(d, strings.ReplaceAll(query, "TABLE", quoted)) }
 	conflict := " ON CONFLICT (consumer_group, event_id) DO NOTHING"
 	if d == outbox.MySQL || d == outbox.MariaDB {
 		conflict = " ON DUPLICATE KEY UPDATE consumer_group = consumer_group"
@@ -53,6 +47,18 @@ func newParkedTable(o *Options) parkedTable {
 		keys: bind("SELECT DISTINCT record_key FROM TABLE WHERE consumer_group = ? AND topic = ? LIMIT " +
 			strconv.Itoa(keyqueue.MaxParkedKeys+1)),
 	}
+}
+
+// numbered turns each ? into the dialect's placeholder.
+func numbered(d outbox.Dialect, query string) string {
+	if d != outbox.Postgres {
+		return query
+	}
+	parts := strings.Split(query, "?")
+	for n := 1; n < len(parts); n++ {
+		parts[n] = "$" + strconv.Itoa(n) + parts[n]
+	}
+	return strings.Join(parts, "")
 }
 
 // mayBeParked is always true for a copy, because its key was parked by the owner of another partition.

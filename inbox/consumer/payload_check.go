@@ -46,7 +46,7 @@ func (in inspection) check(s *shape, text []byte, depth int) (rest []byte, m *mi
 	case s.isStruct && text[0] == '{':
 		return in.checkObject(s, text, depth)
 	case s.items != nil && (text[0] == '{' || text[0] == '['):
-		for rest = skipSeparators(text[1:]); rest[0] != '}' && rest[0] != ']'; rest = skipSeparators(rest) {
+		for rest = jsonpath.SkipSeparators(text[1:]); rest[0] != '}' && rest[0] != ']'; rest = jsonpath.SkipSeparators(rest) {
 			if text[0] == '{' {
 				_, rest = cutName(rest)
 			}
@@ -61,7 +61,7 @@ func (in inspection) check(s *shape, text []byte, depth int) (rest []byte, m *mi
 
 func (in inspection) checkObject(s *shape, text []byte, depth int) (rest []byte, m *misfit) {
 	filled, unread, next, hasMembers := make([]int, 0, 16), make([][]byte, 0, 8), 0, false
-	for rest = skipSeparators(text[1:]); rest[0] != '}'; rest = skipSeparators(rest) {
+	for rest = jsonpath.SkipSeparators(text[1:]); rest[0] != '}'; rest = jsonpath.SkipSeparators(rest) {
 		var name []byte
 		name, rest = cutName(rest)
 		hasMembers = true
@@ -117,15 +117,8 @@ func (s *shape) findMisspelled(filled []int, unread [][]byte) *misfit {
 }
 
 func (in inspection) isEncrypted(text []byte) bool {
-	return in.encrypted && (text[0] == '{' && bytes.HasPrefix(skipSeparators(text[1:]), []byte(`"$encrypted"`)) ||
+	return in.encrypted && (text[0] == '{' && bytes.HasPrefix(jsonpath.SkipSeparators(text[1:]), []byte(`"$encrypted"`)) ||
 		in.framed && bytes.HasPrefix(text, []byte(`"{\"$encrypted\":\"`)))
-}
-
-func skipSeparators(text []byte) []byte {
-	for text[0] <= ' ' || text[0] == ',' || text[0] == ':' {
-		text = text[1:]
-	}
-	return text
 }
 
 func skipValue(text []byte) []byte {
@@ -143,7 +136,7 @@ func cutName(text []byte) (name, rest []byte) {
 	if name = text[1 : len(text)-len(rest)-1]; slices.Contains(name, '\\') {
 		name = jsonpath.Value(text[:len(name)+2]).Text()
 	}
-	return name, skipSeparators(rest)
+	return name, jsonpath.SkipSeparators(rest)
 }
 
 var separators = strings.NewReplacer("_", "", "-", "", ".", "", " ", "")

@@ -12,7 +12,7 @@ func (v Value) Children() iter.Seq2[[]byte, Value] {
 		if len(v) == 0 || v[0] != '{' && v[0] != '[' {
 			return
 		}
-		for rest := skipSeparators(v[1:]); len(rest) > 1; {
+		for rest := SkipSeparators(v[1:]); len(rest) > 1; {
 			var name, child Value
 			if v[0] == '{' {
 				name, rest = cutValue(rest)

@@ -49,7 +49,7 @@ func (v Value) child(step Step) (found Value) {
 	if len(v) == 0 || step.IsIndex && v[0] != '[' || !step.IsIndex && v[0] != '{' {
 		return nil
 	}
-	rest := skipSeparators(v[1:])
+	rest := SkipSeparators(v[1:])
 	for i := 0; len(rest) > 1; i++ {
 		var item Value
 		item, rest = cutValue(rest)
@@ -65,7 +65,8 @@ func (v Value) child(step Step) (found Value) {
 	return found
 }
 
-func skipSeparators(text []byte) []byte {
+// SkipSeparators takes the remainder of a valid object or array, and returns it from its next name, value or bracket.
+func SkipSeparators(text []byte) []byte {
 	for text[0] <= ' ' || text[0] == ',' || text[0] == ':' {
 		text = text[1:]
 	}
@@ -75,7 +76,7 @@ func skipSeparators(text []byte) []byte {
 // cutValue splits off the first value of text, which is the remainder of a valid object or array.
 func cutValue(text []byte) (Value, []byte) {
 	n := End(text)
-	return text[:n:n], skipSeparators(text[n:])
+	return text[:n:n], SkipSeparators(text[n:])
 }
 
 // End returns the length of the first value of text, which must start with valid JSON.
