@@ -82,8 +82,8 @@ final class AnnotatedHandlers {
                 + "take a record, or a byte[] for the value as it is");
         AnnotatedType annotated = method.getAnnotatedParameterTypes()[0];
         boolean nullable = wantsEvent && annotated instanceof AnnotatedParameterizedType generic
-                ? Beans.isNullable(generic.getAnnotatedActualTypeArguments()[0])
-                : Beans.isNullable(annotated) || new MethodParameter(method, 0).isOptional();
+                ? Nullability.isMarked(generic.getAnnotatedActualTypeArguments()[0])
+                : Nullability.isMarked(annotated) || new MethodParameter(method, 0).isOptional();
 
         // The call goes through the bean's proxy, so that its aspects apply.
         Method invocable = AopUtils.selectInvocableMethod(method, bean.getClass());

@@ -83,19 +83,11 @@ final class Beans {
         return dataFields(type).stream().anyMatch(field -> !isOptional(field) && !hasDefault(type, field));
     }
 
-    /** Each library has its own annotation of this name. */
-    static boolean isNullable(AnnotatedElement element) {
-        return Stream.of(element.getAnnotations()).anyMatch(Beans::isNullable);
-    }
-
-    private static boolean isNullable(Annotation annotation) {
-        return annotation.annotationType().getSimpleName().equals("Nullable");
-    }
-
     private static boolean isOptional(Field field) {
-        return field.getType().getName().startsWith(Optional.class.getName()) || isNullable(field.getAnnotatedType())
+        return field.getType().getName().startsWith(Optional.class.getName())
+                || Nullability.isMarked(field.getAnnotatedType())
                 || accessors(field).anyMatch(method -> method.getReturnType() == Optional.class)
-                || annotations(field).anyMatch(it -> isNullable(it) || omitsAbsent(it));
+                || annotations(field).anyMatch(it -> Nullability.marks(it) || omitsAbsent(it));
     }
 
     private static boolean omitsAbsent(Annotation annotation) {
