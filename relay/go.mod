@@ -24,7 +24,7 @@ require (
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.2.1
 	github.com/postrider/postrider v0.0.0-20270105130019-d26c77c7acd6
-	github.com/postrider/postrider/payload v0.0.0-20270105120629-186d88084fd9
+	github.com/postrider/postrider/payload v0.0.0-20270105130020-b1123e8e5975
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
 	github.com/spf13/cobra v1.10.2

@@ -7,8 +7,8 @@ require (
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
-	github.com/postrider/postrider v0.0.0-20270105115334-34532df27377
-	github.com/postrider/postrider/payload v0.0.0-20270105120629-186d88084fd9
+	github.com/postrider/postrider v0.0.0-20270105130019-d26c77c7acd6
+	github.com/postrider/postrider/payload v0.0.0-20270105130020-b1123e8e5975
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
