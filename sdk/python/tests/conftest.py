@@ -14,6 +14,7 @@ from sqlalchemy.ext.asyncio import create_async_engine
 from sqlalchemy.util import greenlet_spawn
 
 from postrider import add_tables
+from postrider._names import DECLARED
 
 # The first driver of each server is the one with which the tests look at the results.
 SYNC = {
@@ -114,6 +115,15 @@ class Database:
         url = self.url.set(drivername=scheme).render_as_string(hide_password=False).replace("sqlite:///", "sqlite:")
         command = [needed("POSTRIDER_TEST_BINARY"), *arguments, "--database-url", url]
         return subprocess.run(command, env={}, check=True, capture_output=True, text=True).stdout
+
+
+@pytest.fixture(autouse=True)
+def own_names():
+    """A name that a test gives to add_tables would last as long as the process."""
+    before = dict(DECLARED)
+    yield
+    DECLARED.clear()
+    DECLARED.update(before)
 
 
 @pytest.fixture

@@ -2,6 +2,7 @@
 
 import io
 import logging
+from pathlib import Path
 
 import alembic.util
 import pytest
@@ -30,12 +31,12 @@ class Project:
     def use(self, db):
         self.config.set_main_option("sqlalchemy.url", db.url.render_as_string(hide_password=False).replace("%", "%%"))
 
-    def models(self, *names, ours=True):
+    def models(self, *names, ours=True, **options):
         metadata = self.config.attributes["models"] = MetaData()
         for name in names:
             Table(name, metadata, Column("id", Integer, primary_key=True))
         if ours:
-            add_tables(metadata)
+            add_tables(metadata, **options)
 
     def migrate(self):
         """Returns the text of a new revision, which it applies."""
@@ -155,3 +156,47 @@ def test_offline_mode_prints_sql_that_runs(db, project, new_database):
     other.execute(INSERT)
     assert tables(other) == tables(db)
     assert str(other.column("SELECT created_at FROM outbox_events")[0]).startswith("20")
+
+
+@once_on()
+@pytest.mark.parametrize("ours", [True, False])
+def test_an_outbox_under_another_name_is_never_dropped_but_a_similar_table_is(db, project, ours):
+    db.postrider("schema", "apply", "--set", "outbox.table=shop_outbox")
+    names = "event_id text, aggregate_type text, aggregate_id text, event_type text"
+    db.execute(INSERT.replace("outbox_events", "shop_outbox"), f"CREATE TABLE history ({names})")
+    db.execute(f"CREATE TABLE mapped ({names}, payload text)")
+    before = tables(db)
+    project.models(ours=ours)
+    assert "shop_outbox" not in project.migrate()
+    assert before - tables(db) == {"history"}
+    assert db.count("shop_outbox") == 1
+
+
+@on(every=False)
+def test_a_named_outbox_gets_one_revision(db, project):
+    project.models("orders", outbox="shop_outbox")
+    assert "create_postrider_tables(version=2, outbox='shop_outbox')" in project.migrate()
+    command.check(project.config)
+    db.postrider("schema", "status", "--set", "outbox.table=shop_outbox")
+    assert "outbox_events" not in tables(db)
+
+    project.models("orders", outbox="other_outbox")
+    assert """(version=2, only="outbox", outbox='other_outbox')""" in project.migrate()
+    assert {"shop_outbox", "other_outbox"} <= tables(db)
+
+
+@once_on("postgres")
+def test_a_revision_can_give_each_tenant_an_outbox(db, project):
+    db.execute("CREATE SCHEMA acme", 'CREATE SCHEMA "Big-1"')
+    project.models(ours=False)
+    loop = """from postrider.migrations import create_postrider_tables
+    create_postrider_tables(version=2, only="inbox")
+    for tenant in ("acme", "Big-1"):
+        create_postrider_tables(version=2, only="outbox", outbox=f"{tenant}.outbox_events")"""
+    path = Path(command.revision(project.config).path)
+    path.write_text(path.read_text().replace("    pass", f"    {loop}", 1))
+    command.upgrade(project.config, "head")
+    assert (db.count("acme.outbox_events"), db.count('"Big-1".outbox_events')) == (0, 0)
+    assert "outbox_events" not in tables(db)
+    project.models()
+    command.check(project.config)

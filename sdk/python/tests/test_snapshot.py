@@ -86,7 +86,7 @@ def test_a_prune_and_the_next_event_only_wait_for_the_handler_of_an_old_one(db, 
         others.append(pool.submit(db.postrider, *prune))
         until(lambda: others[0].done() or waits_in("INSERT INTO `inbox_horizon`"), "the prune")
         others.append(pool.submit(inbox_of(db.observer).apply, aged("next", timedelta(hours=1))))
-        until(lambda: others[1].done() or waits_in("SELECT 1 FROM inbox_horizon"), "the next event")
+        until(lambda: others[1].done() or waits_in("SELECT 1 FROM %inbox_horizon"), "the next event")
         note(session, given)
 
     prune = ["inbox", "prune", "--group=g", "--older-than=7d", "--yes", f"--topics={topic}"]

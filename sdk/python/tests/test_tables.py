@@ -1,4 +1,7 @@
 import json
+import subprocess
+import sys
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -8,7 +11,8 @@ from sqlalchemy import Column, Integer, MetaData, Table, create_mock_engine, ins
 from sqlalchemy.orm import Session
 
 import postrider
-from postrider import _schema, add_tables, write_event
+from postrider import Handlers, _schema, add_tables, cancel_event, write_event
+from postrider.testing import deliver, written_events
 
 CATALOG = {
     "sqlite": ["SELECT sql FROM sqlite_master WHERE sql IS NOT NULL ORDER BY name"],
@@ -25,7 +29,9 @@ def catalog(db):
     if db.server in CATALOG:
         return [db.column(query) for query in CATALOG[db.server]]
     with db.observer.connect() as connection:
-        return [connection.exec_driver_sql(f"SHOW CREATE TABLE {name}").one()[1] for name in tables(db)]
+        return [
+            connection.exec_driver_sql(f"SHOW CREATE TABLE `{name}`".replace("%", "%%")).one()[1] for name in tables(db)
+        ]
 
 
 def tables(db):
@@ -114,3 +120,45 @@ def test_a_mock_engine_prints_the_real_tables():
 def test_another_database_is_refused():
     with pytest.raises(ValueError, match="mssql is not supported"):
         Base.metadata.create_all(create_mock_engine("mssql://", lambda *_: None), checkfirst=False)
+
+
+@once_on()
+@pytest.mark.parametrize("name", ["shop_outbox", "Shop-100%"])
+def test_a_named_outbox_is_what_schema_apply_makes_and_needs_its_name_only_once(db, new_database, name):
+    metadata, handlers = MetaData(), Handlers()
+    add_tables(metadata, outbox=name)
+    metadata.create_all(db.observer)
+    applied = new_database(db.server, db.observer.url.drivername)
+    applied.postrider("schema", "apply", "--payload", "bytes", "--set", f"outbox.table={name}")
+    assert catalog(db) == catalog(applied)
+
+    handlers.on("T", dict)(lambda *_: None)
+    with Session(db.observer) as session:
+        written = write_event(session, "T", {}, **KEY, not_before=datetime.now(UTC) + timedelta(hours=1))
+        assert cancel_event(session, written)
+        write_event(session, "T", {}, **KEY)
+        assert (len(written_events(session)), deliver(session, handlers)) == (1, 1)
+    metadata.drop_all(db.observer)
+    assert tables(db) == []
+
+
+@pytest.mark.parametrize("name", ["", "a.", "a.b.c", "inbox_events", "x" * 64, "shop_outbox"])
+def test_an_impossible_or_second_name_is_refused(name):
+    with pytest.raises(ValueError, match="once" if name == "shop_outbox" else "use table or schema"):
+        add_tables(Base.metadata, outbox=name)
+
+
+@pytest.mark.parametrize("files", [[], ["__init__.py"]])
+def test_a_directory_of_migrations_is_not_taken_for_alembic(tmp_path, files):
+    (tmp_path / "alembic").mkdir()
+    for name in ("env.py", *files):
+        (tmp_path / "alembic" / name).touch()
+    program = """
+import importlib.machinery, sys, types
+def find_spec(name, *_):
+    return importlib.machinery.PathFinder.find_spec(name, sys.argv[1:]) if name == "alembic" else None
+sys.meta_path.insert(0, types.SimpleNamespace(find_spec=find_spec))
+import postrider, sqlalchemy
+postrider.add_tables(sqlalchemy.MetaData())
+"""
+    subprocess.run([sys.executable, "-c", program, tmp_path], check=True)

@@ -13,7 +13,7 @@ from sqlalchemy import StaticPool, create_engine, event, select
 from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
-from postrider import Handlers, write_event, write_event_async
+from postrider import Handlers, cancel_event, write_event, write_event_async
 from postrider.testing import deliver, deliver_async, written_events, written_events_async
 
 handlers = Handlers()
@@ -217,3 +217,26 @@ def test_a_handler_continues_the_writers_trace_without_its_payload(session):
     assert (handled.name, handled.parent.span_id) == ("process Order-events", request.get_span_context().span_id)
     assert handled.attributes["error.type"] == "TimeoutError"
     assert "hush" not in handled.to_json()
+
+
+@on(drivers=[SYNC], every=False)
+def test_scheduled_events_are_delivered_up_to_a_time_in_the_order_in_which_they_are_due(db):
+    now, reminders, ids = datetime.now(UTC), Handlers(), {}
+
+    def schedule(session, name, hours):
+        ids[name] = write_event(session, "Noted", Note(name=name), **KEY, not_before=now + timedelta(hours=hours))
+
+    @reminders.on("Noted", Note)
+    def remind(session, given):
+        session.add(Effect(name=given.payload.name))
+        if given.payload.name == "recurring":
+            schedule(session, "recurring", 1)
+            cancel_event(session, ids["canceled"])
+
+    with Session(db.create(Base.metadata).observer) as session:
+        for name, hours in ("late", 4), ("last", 3), ("canceled", 2), ("recurring", 1), ("due", 0):
+            schedule(session, name, hours)
+        assert deliver(session, reminders, until=now + timedelta(hours=3)) == 3
+        assert names(session) == ["due", "recurring", "last"]
+        with pytest.raises(ValueError, match="zone"):
+            deliver(session, reminders, until=datetime.now())

@@ -186,6 +186,9 @@ REFUSED = [
     ({"event_type": "T\n"}, "control character"),
     ({"topic": "my topic"}, "not a valid name"),
     ({"topic": ".."}, "not a valid name"),
+    ({"topic": 5}, "topic is a int"),
+    ({"aggregate_type": Effect}, "pass a string"),
+    ({"key": "hush"}, "key is not a column.*message_key"),
     ({"message_key": "k" * 513}, "limit is 512"),
     ({"message_key": "hush\0"}, "U\\+0000"),
     ({"headers": '{"a": "b"}'}, "pass a dict"),
@@ -322,16 +325,19 @@ def test_a_hook_that_writes_earlier_in_the_flush_is_told_of_after_flush(db, hook
             event.remove(target, hook, write)
 
 
-@once_on("sqlite")
-def test_a_session_that_reads_from_a_replica_writes_to_the_primary(db):
-    class Routing(Session):
-        def get_bind(self, mapper=None, clause=None, **_):
-            return db.observer if self._flushing or getattr(clause, "is_dml", False) else create_engine("sqlite://")
-
-    db.create()
-    with Routing() as session, session.begin():
-        write_event(session, "T", {}, **KEY)
-    assert len(stored(db)) == 1
+@once_on()
+def test_an_unknown_column_is_refused_before_the_flush_and_a_new_one_is_found(db):
+    engine = create_engine(db.create(Base.metadata).url)
+    with Session(engine) as session:
+        session.add(Effect(name="a"))
+        with pytest.raises(TypeError, match="tenant is not a column"):
+            write_event(session, "T", {}, **KEY, tenant="eu")
+        assert session.new
+    db.execute("ALTER TABLE outbox_events ADD tenant text")
+    with Session(engine) as session, session.begin():
+        write_event(session, "T", {}, **KEY, tenant="eu")
+    engine.dispose()
+    assert db.column("SELECT tenant FROM outbox_events") == ["eu"]
 
 
 @once_on("sqlite")

@@ -23,6 +23,9 @@ Apply each event once:
 write_event and Consumer are the synchronous forms, and postrider.testing delivers events without Kafka.
 """
 
+import sys
+
+from ._cancel import cancel_event, cancel_event_async
 from ._consumer import AsyncConsumer, Consumer
 from ._errors import PermanentError, RetryAfter
 from ._handlers import Event, Handlers
@@ -31,6 +34,9 @@ from ._reader import ConsumerRecord
 from ._status import Status
 from ._tables import add_tables
 from ._writer import write_event, write_event_async
+
+if "alembic.autogenerate" in sys.modules:  # No revision may drop an outbox, even without add_tables.
+    from . import _autogenerate  # noqa: F401
 
 __all__ = [
     "AsyncConsumer",
@@ -43,6 +49,8 @@ __all__ = [
     "RetryAfter",
     "Status",
     "add_tables",
+    "cancel_event",
+    "cancel_event_async",
     "write_event",
     "write_event_async",
 ]

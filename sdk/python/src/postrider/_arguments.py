@@ -1,10 +1,10 @@
-"""Finds the session behind what a caller has passed, or names the call that fits it."""
+"""Finds the session behind what a caller has passed, or names the call or the hook that fits it."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from sqlalchemy.orm import Session, scoped_session
+from sqlalchemy.orm import Session, SessionTransactionOrigin, scoped_session
 
 if TYPE_CHECKING:  # It needs greenlet, which a synchronous service may lack.
     from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session
@@ -34,3 +34,20 @@ def async_session(given: AsyncSession | async_scoped_session[Any], function: str
 def _current(given: Any) -> Any:  # noqa: ANN401 - The callers check it.
     """Calling a scoped session returns the current one. Calling a sessionmaker would make one that nobody commits."""
     return given() if hasattr(given, "registry") else given
+
+
+def is_after_flush(session: Session, function: str) -> bool:
+    """Reports whether a flush is under way, and fails unless it has already sent its statements.
+
+    SQLAlchemy has no public way to ask. A flush calls before_flush, begins a subtransaction, sends its statements with
+    _warn_on_events set, and then calls after_flush.
+    """
+    if not session._flushing:
+        return False
+    origin = session._transaction and session._transaction.origin
+    if origin is not SessionTransactionOrigin.SUBTRANSACTION or session._warn_on_events:
+        raise RuntimeError(
+            f"{function} was called before the flush has locked its rows, which could reorder the key's events; "
+            "call it from an after_flush hook, where session.new and session.dirty still list the changes"
+        )
+    return True

@@ -1,6 +1,7 @@
 """Corrects what Alembic's autogenerate would do to Postrider's tables, which is to drop them."""
 
 import ast
+import logging
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cache
@@ -10,14 +11,19 @@ from typing import Any
 import alembic.util
 from alembic.autogenerate import comparators, renderers
 from alembic.autogenerate.api import AutogenContext
-from alembic.operations.ops import MigrateOperation, UpgradeOps
+from alembic.operations.ops import DropTableOp, MigrateOperation, UpgradeOps
 from alembic.script import ScriptDirectory
-from sqlalchemy import Connection, inspect, text
+from sqlalchemy import Connection, Table, inspect, text
 
 from . import _schema
+from ._names import DEFAULT_OUTBOX
 from ._tables import STAND_IN
 from .migrations import create_postrider_tables
 
+log = logging.getLogger("alembic.autogenerate.postrider")
+
+# These are the columns that write_event needs, so a mapped table has them too.
+_OUTBOX_COLUMNS = {"event_id", "aggregate_type", "aggregate_id", "event_type", "payload"}
 _FUNCTION = create_postrider_tables.__name__
 # Before Alembic 1.18 there are no priorities, and comparators run in the order of their registration.
 _PRIORITY = getattr(alembic.util, "DispatchPriority", None)
@@ -28,6 +34,7 @@ _LAST: dict[str, Any] = {"priority": _PRIORITY.LAST} if _PRIORITY else {}
 @dataclass(eq=False)
 class _CreateTables(MigrateOperation):
     only: _schema.Part | None
+    outbox: str
 
     def reverse(self) -> MigrateOperation:
         return _KeepTables(self)
@@ -48,7 +55,8 @@ class _KeepTables(MigrateOperation):
 def _render_upgrade(context: AutogenContext, operation: _CreateTables) -> str:
     context.imports.add(f"from postrider.migrations import {_FUNCTION}")
     only = f', only="{operation.only}"' if operation.only else ""
-    return f"{_FUNCTION}(version={_schema.VERSION}{only})"
+    named = operation.only != "inbox" and operation.outbox != DEFAULT_OUTBOX
+    return f"{_FUNCTION}(version={_schema.VERSION}{only}{f', outbox={operation.outbox!r}' if named else ''})"
 
 
 @renderers.dispatch_for(_KeepTables)
@@ -60,7 +68,7 @@ def _render_downgrade(_: AutogenContext, __: _KeepTables) -> str:
 def _silence(context: AutogenContext, *_: object) -> None:
     """Keeps Alembic from logging our tables and columns as removed. The list is private, so _compare is the guard."""
     filters = getattr(context, "_object_filters", None)
-    if _parts(context) and (connection := context.connection) is not None and isinstance(filters, list):
+    if _stand_ins(context) and (connection := context.connection) is not None and isinstance(filters, list):
         # Before Alembic 1.18 the filter comes too late to be called, so the catalog is read only on demand.
         is_ours = cache(lambda: _recognizer(context, connection, set(inspect(connection).get_table_names())))
         filters.append(lambda item, name, kind, *_: kind != "table" or not is_ours()(item.schema, name))
@@ -68,37 +76,58 @@ def _silence(context: AutogenContext, *_: object) -> None:
 
 @comparators.dispatch_for("schema", **_LAST)
 def _compare(context: AutogenContext, upgrade: UpgradeOps, _: object) -> None:
-    if not (parts := _parts(context)) or context.connection is None:
+    stand_ins, connection = _stand_ins(context), context.connection
+    if connection is None:
         return
-    is_ours = _recognizer(context, context.connection, {getattr(op, "table_name", "") for op in upgrade.ops})
-    upgrade.ops[:] = [
-        op for op in upgrade.ops if not is_ours(getattr(op, "schema", None), getattr(op, "table_name", ""))
-    ]
+    dropped = {(op.schema, op.table_name) for op in upgrade.ops if isinstance(op, DropTableOp)}
+    outboxes = {place for place in dropped if _is_outbox(connection, *place)}
+    if not stand_ins and not outboxes:
+        return
+    is_ours = _recognizer(context, connection, {getattr(op, "table_name", "") for op in upgrade.ops})
+    for place in sorted(outboxes, key=str):
+        if not is_ours(*place):
+            message = "Keeping the outbox %r; if it is this service's, pass it to add_tables as outbox"
+            log.warning(message, ".".join(filter(None, place)))
+    places = ((op, (getattr(op, "schema", None), getattr(op, "table_name", ""))) for op in upgrade.ops)
+    upgrade.ops[:] = [op for op, place in places if place not in outboxes and not is_ours(*place)]
     # The revisions decide and not this database, where `postrider dev` may have made tables that production lacks.
-    if (scripts := context.migration_context.script) and (missing := parts - set(_parts_in_revisions(scripts))):
-        upgrade.ops.insert(0, _CreateTables(None if len(missing) > 1 else missing.pop()))
+    if not (scripts := context.migration_context.script):
+        return
+    names = [table.fullname for table in stand_ins if table.info[STAND_IN] == "outbox"]
+    missing = [name for name in names if "outbox" not in _parts_in_revisions(scripts, name)]
+    inbox = len(names) < len(stand_ins) and "inbox" not in _parts_in_revisions(scripts, DEFAULT_OUTBOX)
+    if inbox and len(missing) == 1:
+        upgrade.ops.insert(0, _CreateTables(None, missing[0]))
+    else:
+        upgrade.ops[:0] = [_CreateTables("outbox", name) for name in missing]
+        upgrade.ops[:0] = [_CreateTables("inbox", DEFAULT_OUTBOX)] if inbox else []
 
 
-def _parts(context: AutogenContext) -> set[_schema.Part]:
-    return {table.info[STAND_IN] for table in context.table_key_to_table.values() if STAND_IN in table.info}
+def _stand_ins(context: AutogenContext) -> list[Table]:
+    return [table for table in context.table_key_to_table.values() if STAND_IN in table.info]
+
+
+def _is_outbox(connection: Connection, schema: str | None, name: str) -> bool:
+    return {column["name"].lower() for column in inspect(connection).get_columns(name, schema)} >= _OUTBOX_COLUMNS
 
 
 def _recognizer(context: AutogenContext, connection: Connection, names: set[str]) -> Callable[[str | None, str], bool]:
     """Returns whether a schema and a name are those of our table, and not of one of the service's models."""
-    ours = {*_own_tables(connection), *_added_by_relays(names)}
+    declared = {table.name for table in _stand_ins(context)}
+    ours = {*declared, *_own_tables(connection, declared), *_added_by_relays(names)}
     theirs = {(table.schema, table.name) for table in context.table_key_to_table.values() if STAND_IN not in table.info}
     return lambda schema, name: name in ours and (schema, name) not in theirs
 
 
-def _own_tables(connection: Connection) -> Iterator[str]:
+def _own_tables(connection: Connection, declared: set[str]) -> Iterator[str]:
     yield _schema.VERSION_TABLE
     for names in _schema.TABLES.values():
         yield from names
     if connection.dialect.name == "postgresql":
         partitions = """SELECT child.relname FROM pg_inherits
             JOIN pg_class child ON child.oid = inhrelid JOIN pg_class parent ON parent.oid = inhparent
-            WHERE parent.relname IN ('outbox_events', 'inbox_events')"""
-        yield from connection.scalars(text(partitions))
+            WHERE parent.relname = ANY (CAST(:parents AS text[]))"""
+        yield from connection.scalars(text(partitions), {"parents": [DEFAULT_OUTBOX, "inbox_events", *declared]})
 
 
 def _added_by_relays(names: set[str]) -> Iterator[str]:
@@ -110,13 +139,17 @@ def _added_by_relays(names: set[str]) -> Iterator[str]:
             yield name.removesuffix("_state")
 
 
-def _parts_in_revisions(scripts: ScriptDirectory) -> Iterator[_schema.Part]:
+def _parts_in_revisions(scripts: ScriptDirectory, outbox: str) -> Iterator[_schema.Part]:
     """Returns the parts that some revision brings up to the current version."""
     for revision in scripts.walk_revisions():
         for call in ast.walk(ast.parse(Path(revision.path).read_bytes())):
             if isinstance(call, ast.Call) and ast.unparse(call.func).rpartition(".")[2] == _FUNCTION:
-                given: dict[Any, Any] = {
-                    k.arg: k.value.value for k in call.keywords if isinstance(k.value, ast.Constant)
-                }
-                if given.get("version", _schema.VERSION) >= _schema.VERSION:
-                    yield from [given["only"]] if given.get("only") else _schema.TABLES
+                given: dict[Any, Any] = {k.arg: getattr(k.value, "value", None) for k in call.keywords}
+                given = {name: value if isinstance(value, str | int) else None for name, value in given.items()}
+                if (given.get("version") or _schema.VERSION) < _schema.VERSION:
+                    continue
+                if given.get("only") != "outbox":
+                    yield "inbox"
+                # A name that is computed, as in a loop over tenants, can be any.
+                if given.get("only") != "inbox" and given.get("outbox", DEFAULT_OUTBOX) in (outbox, None):
+                    yield "outbox"

@@ -14,7 +14,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Self
 
 from sqlalchemy import Engine, QueuePool, SingletonThreadPool, StaticPool
-from sqlalchemy.orm import sessionmaker
+from sqlalchemy.orm import scoped_session, sessionmaker
 
 from ._database import database_of
 from ._handlers import Handlers
@@ -28,7 +28,7 @@ from ._steps import OnDeadLetter, Steps
 from ._workers import Tasks, Threads, Workers
 
 if TYPE_CHECKING:
-    from sqlalchemy.ext.asyncio import AsyncEngine, async_sessionmaker
+    from sqlalchemy.ext.asyncio import AsyncEngine, async_scoped_session, async_sessionmaker
 
     from ._poller import Poller
 
@@ -115,7 +115,8 @@ class Consumer(_Base):
     A partition's records are applied one at a time. While one waits for a retry, the other keys go on.
 
     Args:
-        engine: An engine, or your sessionmaker if the handlers need its class and hooks.
+        engine: An engine, or your sessionmaker if the handlers need its class and hooks. A scoped session, such as
+            Flask-SQLAlchemy's db.session, stands for the handler's session while that runs.
         kafka: librdkafka's settings, such as bootstrap.servers and sasl.username.
         on_failure: With "dead-letter", a failed record goes to the topic `<group>.dead`, and its key's later events
             follow it until you replay them. With "skip", they go on. With "hold", its whole partition waits.
@@ -135,7 +136,7 @@ class Consumer(_Base):
 
     def __init__(
         self,
-        engine: Engine | sessionmaker[Any],
+        engine: Engine | sessionmaker[Any] | scoped_session[Any],
         handlers: Handlers,
         *,
         kafka: Mapping[str, Any],
@@ -187,7 +188,7 @@ class AsyncConsumer(_Base):
 
     def __init__(
         self,
-        engine: AsyncEngine | async_sessionmaker[Any],
+        engine: AsyncEngine | async_sessionmaker[Any] | async_scoped_session[Any],
         handlers: Handlers,
         *,
         kafka: Mapping[str, Any],

@@ -4,6 +4,8 @@ import json
 import re
 from collections.abc import Mapping
 
+from sqlalchemy import ColumnElement
+
 from ._outbox_table import OutboxTable
 from ._tracing import current_trace
 
@@ -19,6 +21,8 @@ def check_names(row: Mapping[str, object], table: OutboxTable) -> None:
     for column in ("event_id", "aggregate_type", "aggregate_id", "event_type", "topic", "message_key"):
         value = row.get(column)
         if not isinstance(value, str):
+            if table.is_own and value is not None and not isinstance(value, ColumnElement):
+                raise TypeError(f"{column} is a {type(value).__name__}; pass a string")
             continue
         if column == "message_key":
             if _UNSTORABLE.search(value):

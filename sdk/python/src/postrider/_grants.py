@@ -4,6 +4,7 @@ from sqlalchemy import Connection, exc, text
 
 from ._database import database_of
 from ._errors import ConsumerError, stated
+from ._inbox_sql import run
 
 _NO_TABLE = ("SQLSTATE 42P01", "MySQL 1146", "SQLITE_ERROR")
 
@@ -21,7 +22,7 @@ def check_tables(connection: Connection, *, positions: bool) -> None:
     ):
         try:
             for statement in statements:
-                connection.execute(text(statement.format(table)))
+                run(connection, statement.format(table))
         except exc.DBAPIError as error:
             found = stated(error)
             connection.rollback()

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-import inspect
 import logging
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
 from sqlalchemy.orm import Session
 
 from ._decoding import Decoder
 from ._errors import RejectedError, UnknownTypeError
+from ._functions import Handler, check_handler, session_class_of
 from ._reader import Reader
 from ._record import Record
 
@@ -28,7 +28,6 @@ _MAX_LOGGED_TYPES = 100
 Payload = TypeVar("Payload")
 _Sync = TypeVar("_Sync", bound=Session)
 _Async = TypeVar("_Async", bound="AsyncSession")
-Handler = Callable[[Any, Any], object]
 
 
 @dataclass(frozen=True)
@@ -47,6 +46,16 @@ class Event(Generic[Payload]):
     attempt: int = 1  # A restart, a rebalance or a replay begins again at 1.
 
 
+@dataclass(frozen=True)
+class Entry:
+    decoder: Decoder
+    handler: Handler
+
+    @cached_property
+    def session_class(self) -> type | None:
+        return session_class_of(self.handler)
+
+
 class _Decorator(Protocol[Payload]):
     @overload
     def __call__(self, handler: Callable[[_Sync, Event[Payload]], None]) -> Callable[[_Sync, Event[Payload]], None]: ...
@@ -61,7 +70,7 @@ class Handlers:
     """The event types that a consumer knows. Any other type waits for the deploy that brings its handler."""
 
     def __init__(self) -> None:
-        self._types: dict[str, tuple[Decoder, Handler] | None] = {}
+        self._types: dict[str, Entry | None] = {}
         self._ignores_others = False
         self._logged: set[str] = set()
 
@@ -76,7 +85,7 @@ class Handlers:
         decoder = Decoder(model)
 
         def register(handler: Any) -> Any:  # noqa: ANN401 - _Decorator has the types.
-            self._add(event_type, (decoder, handler))
+            self._add(event_type, Entry(decoder, handler))
             return handler
 
         return register
@@ -90,7 +99,7 @@ class Handlers:
         """Passes over every type without a handler, as on another team's topic. No later handler sees those events."""
         self._ignores_others = True
 
-    def _add(self, event_type: str, entry: tuple[Decoder, Handler] | None) -> None:
+    def _add(self, event_type: str, entry: Entry | None) -> None:
         if event_type in self._types:
             raise ValueError(f"{event_type} is already handled or ignored; register each type once")
         self._types[event_type] = entry
@@ -108,26 +117,20 @@ class Handlers:
 
     def _require_kind(self, *, is_async: bool, has_decode: bool = False) -> None:
         for event_type, entry in self._types.items():
-            if entry and not has_decode and not entry[0].is_ready():
+            if entry and not has_decode and not entry.decoder.is_ready():
                 raise TypeError(
                     f"pydantic cannot validate the model of {event_type}; define all that it refers to, "
                     "use another type, or give the consumer a decode function"
                 )
-            # A decorator can make an async handler look like a plain one, whose result is then awaited.
-            if entry and is_async and not any(map(inspect.iscoroutinefunction, _layers(entry[1]))):
-                raise TypeError(
-                    f"the handler of {event_type} would block the event loop; make it async, or use Consumer"
-                )
-            if entry and not is_async and inspect.iscoroutinefunction(entry[1]):
-                raise TypeError(f"the handler of {event_type} is async; use AsyncConsumer, or a plain def")
+            if entry:
+                check_handler(event_type, entry.handler, is_async=is_async)
 
-    def _decode(self, record: Record, reader: Reader) -> tuple[Handler, Event[Any]]:
+    def _decode(self, record: Record, reader: Reader) -> tuple[Entry, Event[Any]]:
         if not record.type:
             raise RejectedError("undecodable", "the record has no event_type header; find its type with identify")
         if not (entry := self._types.get(record.type)):
             raise UnknownTypeError(f"no handler for the type {record.type[:255]!r}; deploy one, or ignore the type")
-        decoder, handler = entry
-        return handler, _event(record, reader.payload(record, decoder))
+        return entry, _event(record, reader.payload(record, entry.decoder))
 
     def _event_of(self, record: Record, reader: Reader) -> Event[Any]:
         """The payload is the record's bytes if no handler's model fits them."""
@@ -140,10 +143,3 @@ class Handlers:
 def _event(record: Record, payload: object) -> Event[Any]:
     place, attempt = (record.origin_topic, record.origin_partition, record.origin_offset), max(record.attempts, 1)
     return Event(record.id, record.key, record.headers, payload, record.type, *place, record.time(), attempt)
-
-
-def _layers(handler: Handler) -> Iterator[object]:
-    yield handler
-    yield type(handler).__call__
-    if inner := handler.func if isinstance(handler, partial) else getattr(handler, "__wrapped__", None):
-        yield from _layers(inner)

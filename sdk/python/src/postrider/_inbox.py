@@ -24,6 +24,7 @@ from ._errors import (
 from ._grants import check_tables
 from ._handlers import Handlers
 from ._inbox_row import add_row
+from ._inbox_sql import find_schema, run
 from ._outbox_table import describe_ahead
 from ._parked import Parked
 from ._partition import Place
@@ -41,7 +42,9 @@ APPLIED = "applied"
 
 _SKIPPING = "docs/consume/failures.md#skipping-an-event"
 _NO_ID = "the event_id header is missing, or is not text of up to 255 characters; find another id with identify"
-_FIND = text("SELECT processed_at FROM inbox_events WHERE consumer_group = :group AND event_id = :id")
+_FIND = "SELECT processed_at FROM inbox_events WHERE consumer_group = :group AND event_id = :id"
+# This needs no table, for which a handler's SET LOCAL ROLE could have taken the privilege.
+_NOT_ABORTED = "SELECT pg_catalog.pg_xact_status(CAST(CAST(:transaction AS text) AS xid8)) <> 'aborted'"
 _PRUNED = "SELECT 1 FROM inbox_horizon WHERE consumer_group = :group AND horizon > :time"
 
 
@@ -67,13 +70,13 @@ class Inbox:
         keeps_positions: bool = False,
         reader: Reader | None = None,
     ) -> None:
-        self.reader = reader or Reader()
+        self.reader, self.context = reader or Reader(), sessions.context
         self.known_streams: set[str] = set()  # The database had positions of these when its tables were checked.
         self._sessions, self._handlers, self._group, self._topics = sessions, handlers, group, topics
         self._mysql = database_of(sessions.engine.dialect) in ("mysql", "mariadb")
         # A plain read would use or start the handler's snapshot. This lock needs only the SELECT privilege.
         lock = " LOCK IN SHARE MODE" if self._mysql else ""
-        self._pruned = text(_PRUNED + lock)
+        self._pruned = _PRUNED + lock
         self.parked = Parked(group, on_failure, mysql=self._mysql)
         self.keeps_positions = keeps_positions
         # While these differ, no handler runs and no position rises, because a failover may have lost effects.
@@ -114,6 +117,8 @@ class Inbox:
             with _independent_of_event(UnreachableError):
                 connection = self._sessions.engine.connect()
             with connection:
+                with _independent_of_event():
+                    find_schema(connection)
                 yield connection
         except UnavailableError as error:
             self._outages += error.is_outage and self.keeps_positions
@@ -161,7 +166,7 @@ class Inbox:
         """A CloudEvent that was stored without its source is a duplicate too. The read must not start the snapshot."""
         if record.bare_id:
             with connection.begin():
-                if connection.scalar(_FIND, {"group": self._group, "id": record.bare_id}) is not None:
+                if run(connection, _FIND, {"group": self._group, "id": record.bare_id}).scalar() is not None:
                     record.id = record.bare_id
 
     def apply_in(
@@ -210,19 +215,18 @@ class Inbox:
                 "%s at %s runs next, and its partition's last owner did not hand over; if the process dies, see %s"
             )
             log.warning(message, record, record.position, _SKIPPING, extra=record.log_fields())
-        handler, event = self._handlers._decode(record, self.reader)
-        record.inbox_row = own_row
+        entry, event = self._handlers._decode(record, self.reader)
+        record.inbox_row = own_row[0]
         if self._mysql:
             with _independent_of_event():
                 self.parked.mark(connection, record)
-        is_intact = self.parked.unmark if self._mysql else self._is_unfinished
         committed = False
 
         def commit() -> None:
             nonlocal committed
             before_commit()
             # If the handler has swallowed an error that ended the transaction, COMMIT would save a part or nothing.
-            if not transaction.is_active or not is_intact(connection, record):
+            if not transaction.is_active or not self._is_intact(connection, record, own_row[-1]):
                 raise ConsumerError("the transaction was rolled back in the handler; let database errors propagate")
             record.inbox_row = None
             transaction.commit()
@@ -230,7 +234,7 @@ class Inbox:
 
         try:
             with continued_trace(record):
-                self._sessions.run(connection, handler, event, commit)
+                self._sessions.run(connection, entry, event, commit)
         except Exception as error:
             if not committed or connection.in_transaction():  # In a test's savepoint, the test wants to see it.
                 raise
@@ -238,12 +242,17 @@ class Inbox:
         self.suspects.pop(place, None)
         return APPLIED
 
+    def _is_intact(self, connection: Connection, record: Record, transaction: object) -> bool:
+        if connection.dialect.name == "postgresql":
+            return bool(run(connection, _NOT_ABORTED, {"transaction": transaction}).scalar())
+        return self.parked.unmark(connection, record) if self._mysql else self._is_unfinished(connection, record)
+
     def _is_unfinished(self, connection: Connection, record: Record) -> bool:
         """Reports whether the inbox has a row that an unfinished attempt inserted."""
         if self._mysql:
             return self.parked.is_unfinished(connection, record)
         row = {"group": self._group, "id": record.id}
-        return record.inbox_row is not None and bool(connection.scalar(_FIND, row) == record.inbox_row)
+        return record.inbox_row is not None and bool(run(connection, _FIND, row).scalar() == record.inbox_row)
 
     def _has_survived(self, connection: Connection, record: Record) -> bool:
         """Looks for the row after a rollback. If the database does not answer, the next attempt looks again."""
@@ -260,7 +269,7 @@ class Inbox:
             return False
         # The margin allows for a producer whose clock is ahead of the database's.
         earliest = stored_time(database_of(connection.dialect), written - timedelta(minutes=5))
-        return connection.scalar(self._pruned, {"group": self._group, "time": earliest}) is not None
+        return run(connection, self._pruned, {"group": self._group, "time": earliest}).scalar() is not None
 
 
 def _blame_database(connection: Connection, error: BaseException) -> None:

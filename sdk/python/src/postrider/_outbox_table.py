@@ -1,13 +1,14 @@
 """Describes an outbox table from the catalog, because a value's form depends on its column."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 import sqlalchemy
 from sqlalchemy import Connection, text
 
 from ._database import Database, database_of
+from ._names import DECLARED, DEFAULT_OUTBOX, outbox_on, quoted
 
 _OWN_COLUMNS = frozenset(
     {"id", "event_id", "aggregate_type", "aggregate_id", "event_type", "topic", "message_key", "payload", "headers"}
@@ -53,12 +54,11 @@ class OutboxTable:
 def describe(connection: Connection, table: sqlalchemy.TableClause) -> OutboxTable:
     """Asks once for each table and connection."""
     known: dict[str, OutboxTable] = connection.info.setdefault("postrider_tables", {})
-    quoted = connection.dialect.identifier_preparer.format_table(table)
-    if quoted in known:
-        return known[quoted]
     database = database_of(connection.dialect)
+    if (full_name := quoted(database, table.schema, table.name)) in known:
+        return known[full_name]
     query = {"postgres": _POSTGRES, "sqlite": _SQLITE}.get(database, _MYSQL)
-    found = connection.execute(query, {"table": quoted, "schema": table.schema, "name": table.name})
+    found = connection.execute(query, {"table": full_name, "schema": table.schema, "name": table.name})
     rows = {name.lower(): (kind.lower(), collation, writable) for name, kind, collation, writable in found}
     if query is _MYSQL:
         # MySQL hides the columns for which the user has no privilege, so the others must tell.
@@ -69,12 +69,27 @@ def describe(connection: Connection, table: sqlalchemy.TableClause) -> OutboxTab
     types = {name: kind for name, (kind, _, _) in rows.items()}
     described = OutboxTable(database, types, is_own, takes_headers="headers" in rows and bool(rows["headers"][2]))
     if rows:
-        known[quoted] = described
+        known[full_name] = described
     return described
+
+
+def require_columns(connection: Connection, table: sqlalchemy.TableClause, names: Iterable[str]) -> None:
+    """On PostgreSQL, an INSERT with an unknown column would abort the caller's transaction."""
+    for is_fresh in (False, True):
+        known = describe(connection, table).types
+        if not (unknown := [name for name in names if known and name.lower() not in known]):
+            return
+        if not is_fresh:  # A migration may have added it.
+            connection.info["postrider_tables"].clear()
+    raise TypeError(
+        f"{unknown[0]} is not a column of {table.fullname} that this user may write; check its spelling. "
+        "write_event also takes event_id, topic, message_key, headers and not_before"
+    )
 
 
 def describe_ahead(connection: Connection) -> None:
     """Asks before a handler's transaction, whose snapshot MySQL's catalog would start when the handler writes."""
     if database_of(connection.dialect) == "mysql" and "postrider_tables" not in connection.info:
         with connection.begin():
-            describe(connection, sqlalchemy.table("outbox_events"))
+            for name in list(DECLARED) or [DEFAULT_OUTBOX]:
+                describe(connection, outbox_on(connection, name))

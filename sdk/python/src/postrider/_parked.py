@@ -7,8 +7,9 @@ import time
 from dataclasses import dataclass, field
 from typing import Any
 
-from sqlalchemy import Connection, text
+from sqlalchemy import Connection
 
+from ._inbox_sql import run
 from ._policy import OnFailure
 from ._record import Record
 
@@ -40,9 +41,7 @@ class _Keys:
 class Parked:
     def __init__(self, group: str, on_failure: OnFailure, *, mysql: bool) -> None:
         self._group, self._on_failure = group, on_failure
-        self._insert = text(
-            f"{_INSERT} {'ON DUPLICATE KEY UPDATE topic = topic' if mysql else 'ON CONFLICT DO NOTHING'}"
-        )
+        self._insert = f"{_INSERT} {'ON DUPLICATE KEY UPDATE topic = topic' if mysql else 'ON CONFLICT DO NOTHING'}"
         self._lock = threading.Lock()
         self._topics: dict[str, _Keys] = {}
 
@@ -60,11 +59,11 @@ class Parked:
             return False, False
         row = self._row(record)
         with connection.begin():
-            own = connection.scalar(text(f"SELECT 1 FROM {_OWN}"), row) is not None
+            own = run(connection, f"SELECT 1 FROM {_OWN}", row).scalar() is not None
             if self._on_failure != "dead-letter" or not record.key or (own and not record.is_replay):
                 return own, False
-            other = text(f"{_OTHER} {f'AND {_EARLIER}' if record.is_replay else ''} LIMIT 1")
-            while (found := connection.execute(other, row).first()) and found[1]:
+            other = f"{_OTHER} {f'AND {_EARLIER}' if record.is_replay else ''} LIMIT 1"
+            while (found := run(connection, other, row).first()) and found[1]:
                 self._delete(connection, found[0])
             return own, found is not None
 
@@ -73,7 +72,7 @@ class Parked:
 
     def park(self, connection: Connection, record: Record) -> None:
         with connection.begin():
-            connection.execute(self._insert, self._row(record))
+            run(connection, self._insert, self._row(record))
         with self._lock:
             if keys := self._topics.get(record.origin_topic):
                 keys.added[record.key_text] = time.monotonic()
@@ -81,7 +80,7 @@ class Parked:
     def unpark(self, connection: Connection, record: Record) -> None:
         """Runs in the transaction that applies a replay."""
         if record.is_release:
-            connection.execute(text(_RELEASE), self._row(record))
+            run(connection, _RELEASE, self._row(record))
         else:
             self._delete(connection, record.parked_id)
 
@@ -89,15 +88,15 @@ class Parked:
     # in this table while the handler runs. It is only ever seen if such a commit has saved it.
 
     def mark(self, connection: Connection, record: Record) -> None:
-        connection.execute(self._insert, self._marker(record))
+        run(connection, self._insert, self._marker(record))
 
     def unmark(self, connection: Connection, record: Record) -> bool:
-        return connection.execute(text(f"DELETE FROM {_OWN}"), self._marker(record)).rowcount > 0
+        return run(connection, f"DELETE FROM {_OWN}", self._marker(record)).rowcount > 0
 
     def is_unfinished(self, connection: Connection, record: Record) -> bool:
         applied = "EXISTS (SELECT 1 FROM inbox_events WHERE consumer_group = :owner AND event_id = :event)"
         row = self._marker(record) | {"owner": self._group, "event": record.id}
-        return connection.scalar(text(f"SELECT 1 FROM {_OWN} AND {applied}"), row) is not None
+        return run(connection, f"SELECT 1 FROM {_OWN} AND {applied}", row).scalar() is not None
 
     def _marker(self, record: Record) -> dict[str, Any]:
         digest = hashlib.sha256(f"{self._group}\0{record.id}".encode()).hexdigest()
@@ -108,7 +107,7 @@ class Parked:
         return {"group": self._group, "id": record.parked_id, "key": record.key_text, **origin}
 
     def _delete(self, connection: Connection, parked_id: str) -> None:
-        connection.execute(text(f"DELETE FROM {_OWN}"), {"group": self._group, "id": parked_id})
+        run(connection, f"DELETE FROM {_OWN}", {"group": self._group, "id": parked_id})
 
     def _may_have(self, connection: Connection, record: Record) -> bool:
         keys = self._keys(connection, record.topic)
@@ -125,12 +124,12 @@ class Parked:
         row = {"group": self._group, "topic": topic}
         with connection.begin():
             if keys.loaded_at == -math.inf:  # Older members leave the rows of events that they have applied.
-                applied = text(f"SELECT event_id FROM {_OF_TOPIC} AND {_APPLIED} LIMIT 1000")
-                for parked_id in connection.scalars(applied, row).all():
+                applied = f"SELECT event_id FROM {_OF_TOPIC} AND {_APPLIED} LIMIT 1000"
+                for parked_id in run(connection, applied, row).scalars().all():
                     self._delete(connection, parked_id)
-            distinct = text(f"SELECT DISTINCT record_key FROM {_OF_TOPIC} LIMIT {MAX_KEYS + 1}")
+            distinct = f"SELECT DISTINCT record_key FROM {_OF_TOPIC} LIMIT {MAX_KEYS + 1}"
             loaded = frozenset(
-                key.decode() if isinstance(key, bytes) else key for key in connection.scalars(distinct, row)
+                key.decode() if isinstance(key, bytes) else key for key in run(connection, distinct, row).scalars()
             )
         with self._lock:
             if began > keys.loaded_at:

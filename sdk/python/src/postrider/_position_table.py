@@ -4,9 +4,10 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
-from sqlalchemy import Connection, text
+from sqlalchemy import Connection
 
 from ._database import database_of
+from ._inbox_sql import run
 from ._position import NONE, SINCE, Facts, Row, is_missed, now_in_milliseconds, start_of
 
 # A row is raised to the second value if it has reached the first. One below that has been restored from a backup.
@@ -14,7 +15,7 @@ Rises = Mapping[Row, tuple[int, int]]
 
 _MAX_ROWS = 200  # This keeps a statement within SQLite's limit on the depth of an expression.
 _NOW = {"postgres": "clock_timestamp()", "sqlite": "strftime('%Y-%m-%dT%H:%M:%fZ', 'now')"}
-_READ = text(
+_READ = (
     "SELECT stream, record_key, version FROM inbox_watermarks "
     "WHERE consumer_group = :group AND stream > 'position ' AND stream < 'position!'"
 )
@@ -45,7 +46,7 @@ class PositionTable:
         return rows, missing.keys() - restored
 
     def read(self) -> dict[Row, int]:
-        found = self._connection.execute(_READ, {"group": self._group})
+        found = run(self._connection, _READ, {"group": self._group})
         return {(_text(stream), _text(key)): version for stream, key, version in found}
 
     def _insert(self, rises: Rises) -> None:
@@ -53,7 +54,7 @@ class PositionTable:
         for numbers, arguments in self._chunks(rises):
             values = ", ".join(f"(:group, :stream{n}, :key{n}, :to{n})" for n in numbers)
             insert = f"INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES {values}"
-            self._connection.execute(text(f"{insert} {conflict}"), arguments)
+            run(self._connection, f"{insert} {conflict}", arguments)
 
     def _raise(self, rises: Rises) -> None:
         # A scan would wait for the rows that handlers hold as watermarks.
@@ -64,7 +65,7 @@ class PositionTable:
             cases = " ".join(f"WHEN {row} THEN :to{n}" for n, row in rows)
             guards = " OR ".join(f"({row} AND version >= :from{n} AND version < :to{n})" for n, row in rows)
             update = f"UPDATE {table} SET updated_at = {now}, version = CASE {cases} ELSE version END"
-            self._connection.execute(text(f"{update} WHERE consumer_group = :group AND ({guards})"), arguments)
+            run(self._connection, f"{update} WHERE consumer_group = :group AND ({guards})", arguments)
 
     def _chunks(self, rises: Rises) -> Iterator[tuple[range, dict[str, object]]]:
         rows = sorted(rises)

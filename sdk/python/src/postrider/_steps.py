@@ -65,9 +65,9 @@ class Steps:
         if isinstance(error, DisconnectedError) and error.__cause__:
             error = error.__cause__
         try:
-            if inspect.isawaitable(
-                result := self._on_dead_letter(self._handlers._event_of(record, self.inbox.reader), error)
-            ):
+            with self.inbox.context():
+                result = self._on_dead_letter(self._handlers._event_of(record, self.inbox.reader), error)
+            if inspect.isawaitable(result):
                 await_only(result)
         except (Exception, SystemExit) as failure:
             log.error("on_dead_letter failed for %s: %s", record, summary(failure), extra=fields)

@@ -8,17 +8,18 @@ from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING, Any
 
 import sqlalchemy
-from sqlalchemy.orm import Session, SessionTransactionOrigin, scoped_session
+from sqlalchemy.orm import Session, scoped_session
 
-from ._arguments import async_session, sync_session
+from ._arguments import async_session, is_after_flush, sync_session
 from ._database import require_transaction, stored_time
 from ._fields import check_names, headers_value
-from ._outbox_table import describe
+from ._outbox_table import describe, require_columns
 from ._payload import payload_value
+from ._routing import locate
 from ._schedule import due_value
 
 if TYPE_CHECKING:  # It needs greenlet, which a synchronous service may lack.
-    from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session
+    from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, async_scoped_session
 
 
 def write_event(
@@ -29,10 +30,13 @@ def write_event(
     aggregate_type: str,
     aggregate_id: str | int | uuid.UUID,
     event_id: str | uuid.UUID | None = None,
+    topic: str | None = None,
+    message_key: str | int | uuid.UUID | None = None,
     headers: Mapping[str, str] | None = None,
     not_before: datetime | None = None,
-    table: str = "outbox_events",
+    table: str | None = None,
     time_zone: tzinfo | None = None,
+    bind: sqlalchemy.Engine | None = None,
     **columns: object,
 ) -> str:
     """Adds an event to the session's transaction, and returns its id. The relay publishes it after the commit.
@@ -44,22 +48,24 @@ def write_event(
         payload: A pydantic model, a dataclass, a dict or a list is written as JSON, and bytes as they are.
         aggregate_id: The record's key, unless you pass message_key.
         event_id: Defaults to a random UUID.
+        topic: Replaces the relay's choice.
         not_before: A time with a zone, before which the event is not published.
+        table: Defaults to the outbox that add_tables has named.
         time_zone: For not_before in a mapped table whose times have no zone. Defaults to the database session's.
-        columns: Other columns, such as topic or message_key.
+        bind: The outbox's engine, for a session with several databases. Defaults to that of the session's changes.
+        columns: The table's other columns.
     """
     session = sync_session(session, "write_event")
     if aggregate_id is None:
         raise ValueError("aggregate_id is None; call session.flush() first, so that the new row has its id")
     if not isinstance(time_zone, tzinfo | None):  # A table of the caller's own can have a column of this name.
         columns["time_zone"], time_zone = time_zone, None
-    in_flush = _is_after_flush(session)
+    in_flush = is_after_flush(session, "write_event")
 
-    schema, _, name = table.rpartition(".")
-    outbox = sqlalchemy.table(name, schema=schema or None)
-    # A session that sends reads to a replica chooses by the statement.
-    connection = session.connection(bind_arguments={"clause": outbox.insert()})
+    connection, outbox = locate(session, table, bind)
     require_transaction(connection)
+    if columns:  # Otherwise the flush comes first, because MySQL's catalog starts the snapshot.
+        require_columns(connection, outbox, columns)
     if not in_flush:
         session.flush()
 
@@ -74,7 +80,8 @@ def write_event(
     }
     if encoded := headers_value(headers, target):
         row["headers"] = encoded
-    for column, value in columns.items():
+    named = {name: value for name, value in (("topic", topic), ("message_key", message_key)) if value is not None}
+    for column, value in (named | columns).items():
         # The times of another table may be local ones, so they pass as they are.
         if target.is_own and isinstance(value, datetime) and value.utcoffset() is not None:
             value = stored_time(target.database, value)
@@ -87,6 +94,7 @@ def write_event(
         if (due := due_value(not_before, time_zone, target)) is not None:
             row["next_retry_at"] = due
     check_names(row, target)
+    require_columns(connection, outbox, row)
     # aiomysql cannot send bytes beside PyMySQL 1.2, which it is installed with.
     if connection.dialect.driver == "aiomysql" and isinstance(body := row["payload"], bytes):
         row["payload"] = sqlalchemy.func.unhex(body.hex())
@@ -107,10 +115,13 @@ async def write_event_async(
     aggregate_type: str,
     aggregate_id: str | int | uuid.UUID,
     event_id: str | uuid.UUID | None = None,
+    topic: str | None = None,
+    message_key: str | int | uuid.UUID | None = None,
     headers: Mapping[str, str] | None = None,
     not_before: datetime | None = None,
-    table: str = "outbox_events",
+    table: str | None = None,
     time_zone: tzinfo | None = None,
+    bind: AsyncEngine | None = None,
     **columns: object,
 ) -> str:
     """This is write_event for an AsyncSession."""
@@ -122,27 +133,13 @@ async def write_event_async(
             aggregate_type=aggregate_type,
             aggregate_id=aggregate_id,
             event_id=event_id,
+            topic=topic,
+            message_key=message_key,
             headers=headers,
             not_before=not_before,
             table=table,
             time_zone=time_zone,
+            bind=bind.sync_engine if bind else None,
             **columns,
         )
     )
-
-
-def _is_after_flush(session: Session) -> bool:
-    """Reports whether a flush is under way, and fails unless it has already sent its statements.
-
-    SQLAlchemy has no public way to ask. A flush calls before_flush, begins a subtransaction, sends its statements with
-    _warn_on_events set, and then calls after_flush.
-    """
-    if not session._flushing:
-        return False
-    origin = session._transaction and session._transaction.origin
-    if origin is not SessionTransactionOrigin.SUBTRANSACTION or session._warn_on_events:
-        raise RuntimeError(
-            "write_event was called before the flush has locked its rows, which could reorder the key's events; "
-            "call it from an after_flush hook, where session.new and session.dirty still list the changes"
-        )
-    return True

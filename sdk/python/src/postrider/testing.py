@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
-from sqlalchemy import Connection, TextClause, text
+from sqlalchemy import Connection, TableClause, text
 from sqlalchemy.exc import InvalidRequestError
 from sqlalchemy.orm import Session, scoped_session
 
 from ._arguments import async_session, sync_session
-from ._database import database_of
+from ._database import database_of, stored_time
 from ._errors import RejectedError
 from ._handlers import Handlers
 from ._inbox import APPLIED, Inbox
+from ._names import quoted
 from ._record import Record
+from ._routing import locate_for_test
+from ._scoped import current_flask
 from ._sessions import Sessions
 
 if TYPE_CHECKING:
@@ -25,18 +29,19 @@ if TYPE_CHECKING:
 __all__ = ["WrittenEvent", "deliver", "deliver_async", "written_events", "written_events_async"]
 
 _EVENTS = """SELECT event_id, event_type, aggregate_type, aggregate_id, topic, message_key, headers, payload,
-    {} AS json_text FROM outbox_events WHERE {} ORDER BY id"""
+    {} AS json_text FROM {} o WHERE {} ORDER BY {}"""
 # PostgreSQL's drivers parse a JSON column, which would round its numbers.
 _JSON_TEXT = "CASE WHEN CAST(pg_typeof(payload) AS text) IN ('json', 'jsonb') THEN CAST(payload AS text) END"
 _NOW = {"postgres": "clock_timestamp()", "sqlite": "strftime('%Y-%m-%dT%H:%M:%fZ', 'now')"}
-_UNAPPLIED = """NOT EXISTS (SELECT 1 FROM inbox_events
-    WHERE consumer_group = :group AND inbox_events.event_id = outbox_events.event_id)"""
+_UNAPPLIED = "NOT EXISTS (SELECT 1 FROM inbox_events i WHERE i.consumer_group = :group AND i.event_id = o.event_id)"
+_SETTINGS = text("SELECT current_setting('search_path') AS path, current_setting('role') AS role")
+_RESTORE = text("SELECT set_config('search_path', :path, true), set_config('role', :role, true)")
 _MAX_ROUNDS = 100
 
 
 @dataclass(frozen=True)
 class WrittenEvent:
-    """A row of outbox_events."""
+    """A row of the outbox."""
 
     id: str
     type: str
@@ -49,7 +54,7 @@ def written_events(session: Session | scoped_session[Any]) -> list[WrittenEvent]
     """Returns the events that the session can see, oldest first, whether or not they are due or sent."""
     session = sync_session(session, "written_events")
     session.flush()  # A hook may write more.
-    return [_written(row) for row in session.execute(_select(session.connection(), "1 = 1"))]
+    return [_written(row) for row in _select(*locate_for_test(session), "1 = 1", {})]
 
 
 async def written_events_async(session: AsyncSession | async_scoped_session[Any]) -> list[WrittenEvent]:
@@ -57,57 +62,120 @@ async def written_events_async(session: AsyncSession | async_scoped_session[Any]
     return await async_session(session, "written_events").run_sync(written_events)
 
 
-def deliver(session: Session | scoped_session[Any], handlers: Handlers, *, group: str = "test") -> int:
+def deliver(
+    session: Session | scoped_session[Any], handlers: Handlers, *, group: str = "test", until: datetime | None = None
+) -> int:
     """Passes the written events through the inbox to their handlers, and returns how many it has applied.
 
     It also delivers the events that those handlers write, and skips any that have no handler, are not due, or have been
     applied for the group. Each event gets a savepoint in the session's transaction, which is never committed.
     A handler's exception undoes its event, and is raised.
+
+    Args:
+        until: Also delivers the events that are scheduled up to this time, in the order in which they are due. Those
+            that their handlers schedule wait for the next call.
     """
-    session = sync_session(session, "deliver")
+    inner, (_, db) = sync_session(session, "deliver"), current_flask()
     handlers._require_kind(is_async=False, has_decode=True)
-    return _deliver(session, handlers, group, Sessions(session.connection().engine, type(session), _options(session)))
+    scoped = session if session is not inner else None
+    if db and isinstance(inner, db.session.session_factory.class_):
+        scoped = db.session
+    options = {**scoped.session_factory.kw, "binds": None} if isinstance(scoped, scoped_session) else {}
+    connection, outbox = locate_for_test(inner)
+    sessions = Sessions(connection.engine, type(inner), options | _options(inner), scoped=scoped)
+    return _Delivery(inner, connection, outbox, handlers, group, sessions).run(until)
 
 
 async def deliver_async(
-    session: AsyncSession | async_scoped_session[Any], handlers: Handlers, *, group: str = "test"
+    session: AsyncSession | async_scoped_session[Any],
+    handlers: Handlers,
+    *,
+    group: str = "test",
+    until: datetime | None = None,
 ) -> int:
     """This is deliver for an AsyncSession and async handlers."""
-    session = async_session(session, "deliver")
+    from sqlalchemy.ext.asyncio import AsyncEngine
+
+    outer = async_session(session, "deliver")
     handlers._require_kind(is_async=True, has_decode=True)
-    engine, inner = (await session.connection()).engine, session.sync_session
-    sessions = Sessions(engine.sync_engine, type(inner), _options(inner), engine, type(session))
-    return await session.run_sync(_deliver, handlers, group, sessions)
+
+    def run(inner: Session) -> int:
+        connection, outbox = locate_for_test(inner)
+        engine, scoped = connection.engine, session if session is not outer else None
+        sessions = Sessions(engine, type(inner), _options(inner), AsyncEngine(engine), type(outer), scoped)
+        return _Delivery(inner, connection, outbox, handlers, group, sessions).run(until)
+
+    return await outer.run_sync(run)
 
 
-def _select(connection: Connection, condition: str) -> TextClause:
-    return text(_EVENTS.format(_JSON_TEXT if database_of(connection.dialect) == "postgres" else "NULL", condition))
+def _select(
+    connection: Connection, outbox: TableClause, condition: str, values: Mapping[str, object], order: str = "id"
+) -> Sequence[Any]:
+    database = database_of(connection.dialect)
+    name = quoted(database, outbox.schema, outbox.name).replace(":", r"\:")
+    query = _EVENTS.format(_JSON_TEXT if database == "postgres" else "NULL", name, condition, order)
+    return connection.execute(text(query), values).all()
 
 
 def _options(session: Session) -> dict[str, Any]:
     return {"autoflush": session.autoflush, "expire_on_commit": session.expire_on_commit, "info": session.info}
 
 
-def _deliver(session: Session, handlers: Handlers, group: str, sessions: Sessions) -> int:
-    session.flush()
-    connection, inbox = session.connection(), Inbox(sessions, handlers, group)
-    now = _NOW.get(database_of(connection.dialect), "UTC_TIMESTAMP(6)")
-    due = _select(connection, f"(status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at <= {now}) AND {_UNAPPLIED}")
-    applied = 0
-    for _ in range(_MAX_ROUNDS):
-        before = applied
-        for row in connection.execute(due, {"group": group}).all():
-            if handlers._handles(row.event_type):
-                try:
-                    with connection.begin_nested() as savepoint:
-                        applied += inbox.apply_in(savepoint, _record(row, group), lambda: None) == APPLIED
-                except RejectedError as error:  # Unlike a log, a test's output may quote the payload.
-                    error.add_note(error.detail)
-                    raise
-        if applied == before:
-            _refresh(session)
-            return applied
-    raise RuntimeError(f"the handlers still write events for each other after {_MAX_ROUNDS} rounds; end that cycle")
+@dataclass(frozen=True)
+class _Delivery:
+    session: Session
+    connection: Connection
+    outbox: TableClause
+    handlers: Handlers
+    group: str
+    sessions: Sessions
+
+    def run(self, until: datetime | None) -> int:
+        if until is not None and (not isinstance(until, datetime) or until.utcoffset() is None):
+            raise ValueError("until needs a time with a zone, such as datetime.now(UTC) + timedelta(days=1)")
+        self.session.flush()
+        applied = self._drain()
+        if until is not None:
+            database = database_of(self.connection.dialect)
+            # On SQLite, the writer rounds a due time up to a millisecond.
+            limit = stored_time(database, until + timedelta(microseconds=999 if database == "sqlite" else 0))
+            for listed in self._unapplied("next_retry_at <= :until", "next_retry_at, id", until=limit):
+                # An earlier handler may have canceled or moved it.
+                for row in self._unapplied(
+                    "next_retry_at <= :until AND event_id = :id", until=limit, id=listed.event_id
+                ):
+                    applied += self._apply(row) + self._drain()
+        _refresh(self.session)
+        return applied
+
+    def _drain(self) -> int:
+        now = _NOW.get(database_of(self.connection.dialect), "UTC_TIMESTAMP(6)")
+        applied = 0
+        for _ in range(_MAX_ROUNDS):
+            due = self._unapplied(f"(status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at <= {now})")
+            if not (more := sum(map(self._apply, due))):
+                return applied
+            applied += more
+        raise RuntimeError(f"the handlers still write events for each other after {_MAX_ROUNDS} rounds; end that cycle")
+
+    def _unapplied(self, condition: str, order: str = "id", **values: object) -> list[Any]:
+        rows = _select(
+            self.connection, self.outbox, f"{condition} AND {_UNAPPLIED}", values | {"group": self.group}, order
+        )
+        return [row for row in rows if self.handlers._handles(row.event_type)]
+
+    def _apply(self, row: Any) -> bool:  # noqa: ANN401 - It is a row of _EVENTS.
+        connection, inbox = self.connection, Inbox(self.sessions, self.handlers, self.group)
+        settings = connection.execute(_SETTINGS).one() if connection.dialect.name == "postgresql" else None
+        try:
+            with connection.begin_nested() as savepoint:
+                outcome = inbox.apply_in(savepoint, _record(row, self.group), lambda: None)
+        except RejectedError as error:  # Unlike a log, a test's output may quote the payload.
+            error.add_note(error.detail)
+            raise
+        if settings:  # A handler's SET LOCAL outlasts its savepoint.
+            connection.execute(_RESTORE, settings._asdict())
+        return outcome == APPLIED
 
 
 def _refresh(session: Session) -> None:

@@ -1,0 +1,77 @@
+"""A session of the service's own class, which cannot leave or end the inbox's transaction."""
+
+from collections.abc import Callable
+from functools import lru_cache
+from typing import Any
+
+from sqlalchemy import Connection, Engine, event
+from sqlalchemy.orm import Session, SessionTransaction
+
+from ._errors import UnavailableError
+
+ESCAPES = "would not commit with the inbox row; bind everything in this database to the consumer's engine"
+
+
+class HandlerSession(Session):
+    """Precedes the service's class among the bases of a handler's session."""
+
+    _postrider_connection: Connection
+    # It is None while the handler runs, and then commits the inbox's transaction.
+    _postrider_commit: Callable[[], None] | None = None
+
+    def commit(self) -> None:
+        """Only flushes while the handler runs, so that it cannot commit half of its work."""
+        if self._postrider_commit:
+            super().commit()
+            return
+        self.flush()
+        if self.expire_on_commit:
+            self.expire_all()
+
+    def begin(self, nested: bool = False) -> SessionTransaction:
+        """The end of `with session.begin()` must not commit either, and that of a subtransaction only flushes."""
+        if nested or self._transaction is None:
+            return super().begin(nested=nested)
+        return self._transaction._begin()
+
+    def close(self) -> None:
+        """Does nothing, because the handler may go on, and its later changes would be lost."""
+
+    reset = close
+
+    def _postrider_close(self) -> None:
+        super().close()
+
+    def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:  # noqa: ANN401
+        bind, inbox = super().get_bind(*args, **kwargs), self._postrider_connection
+        if bind is inbox or bind is inbox.engine:
+            return inbox
+        if same_database(bind.engine, inbox.engine):
+            raise UnavailableError(f"the session chose another engine, whose changes {ESCAPES}")
+        return bind
+
+
+def same_database(one: Engine, other: Engine) -> bool:
+    return one.pool is other.pool or one.url == other.url
+
+
+@lru_cache(maxsize=64)
+def combined(base: type, other: type | None) -> type:
+    """Returns a class that is both, such as a sessionmaker's and the one that a handler's annotation names."""
+    if other is None or issubclass(base, other):
+        return base
+    return other if issubclass(other, base) else type(other.__name__, (other, base), {})
+
+
+@lru_cache(maxsize=64)
+def handler_class(base: type) -> Callable[..., HandlerSession]:
+    # SQLAlchemy collects a class's listeners along its bases, so the service's hooks apply.
+    made = type(base.__name__, (HandlerSession, base), {})
+
+    # This runs after the service's before_commit hooks and the last flush, and before its after_commit hooks.
+    @event.listens_for(made, "after_commit", insert=True)
+    def commit(session: HandlerSession) -> None:
+        if session._postrider_commit and not session.in_nested_transaction():
+            session._postrider_commit()
+
+    return made
