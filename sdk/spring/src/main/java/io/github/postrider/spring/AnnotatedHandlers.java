@@ -10,9 +10,7 @@ import java.lang.reflect.Modifier;
 import java.lang.reflect.ParameterizedType;
 import java.lang.reflect.Type;
 import java.lang.reflect.UndeclaredThrowableException;
-import java.util.ArrayList;
-import java.util.List;
-import java.util.Set;
+import java.util.function.BiConsumer;
 import org.springframework.aop.framework.autoproxy.AutoProxyUtils;
 import org.springframework.aop.scope.ScopedProxyUtils;
 import org.springframework.aop.support.AopUtils;
@@ -23,24 +21,17 @@ import org.springframework.core.MethodIntrospector;
 import org.springframework.core.MethodIntrospector.MetadataLookup;
 import org.springframework.core.MethodParameter;
 import org.springframework.core.annotation.AnnotatedElementUtils;
-import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.TransactionDefinition;
-import org.springframework.transaction.annotation.AnnotationTransactionAttributeSource;
 import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
 /** Finds the methods with {@link PostriderHandler}, and refuses those that could never work. */
 final class AnnotatedHandlers {
-    private static final Set<Integer> JOINING = Set.of(TransactionDefinition.PROPAGATION_REQUIRED,
-            TransactionDefinition.PROPAGATION_MANDATORY, TransactionDefinition.PROPAGATION_SUPPORTS,
-            TransactionDefinition.PROPAGATION_NESTED);
-
     private AnnotatedHandlers() {}
 
     /** It looks at types, so that it finds lazy beans too, and creates only those that have a handler. */
-    static List<Handler> find(ConfigurableListableBeanFactory beans) {
-        var found = new ArrayList<Handler>();
+    static void find(ConfigurableListableBeanFactory beans, BiConsumer<String, Handler> addToGroup) {
         for (String name : beans.getBeanNamesForType(Object.class)) {
             Class<?> type = ScopedProxyUtils.isScopedTarget(name) ? null : targetClass(beans, name);
             if (type == null || type.getName().startsWith("org.springframework.")) {
@@ -49,8 +40,8 @@ final class AnnotatedHandlers {
             MetadataLookup<PostriderHandler> lookup =
                     method -> AnnotatedElementUtils.findMergedAnnotation(method, PostriderHandler.class);
             try {
-                MethodIntrospector.selectMethods(type, lookup).forEach((method, annotation) ->
-                        found.add(handler(annotation.value(), beans.getBean(name), type, method)));
+                MethodIntrospector.selectMethods(type, lookup).forEach((method, annotation) -> addToGroup.accept(
+                        annotation.group(), handler(annotation.value(), beans.getBean(name), type, method, beans)));
             } catch (IllegalStateException e) {
                 // A library's bean may have methods whose optional dependencies are missing.
                 if (!(e.getCause() instanceof NoClassDefFoundError)) {
@@ -58,10 +49,9 @@ final class AnnotatedHandlers {
                 }
             }
         }
-        return found;
     }
 
-    private static Class<?> targetClass(ConfigurableListableBeanFactory beans, String name) {
+    static Class<?> targetClass(ConfigurableListableBeanFactory beans, String name) {
         String scoped = ScopedProxyUtils.getTargetBeanName(name);
         try {
             Class<?> type = AutoProxyUtils.determineTargetClass(beans, beans.containsBean(scoped) ? scoped : name);
@@ -71,9 +61,11 @@ final class AnnotatedHandlers {
         }
     }
 
-    private static Handler handler(String eventType, Object bean, Class<?> type, Method method) {
+    private static Handler handler(
+            String eventType, Object bean, Class<?> type, Method method, ConfigurableListableBeanFactory beans) {
         String name = type.getName() + "." + method.getName();
-        check(name, bean, type, method);
+        check(name, bean, method);
+        TransactionDefinition asked = HandlerTransaction.of(name, type, method, beans);
         Type parameter = GenericTypeResolver.resolveType(method.getGenericParameterTypes()[0], type);
         boolean wantsEvent = parameter instanceof ParameterizedType generic && generic.getRawType() == Event.class;
         Type payload = wantsEvent ? ((ParameterizedType) parameter).getActualTypeArguments()[0] : parameter;
@@ -88,7 +80,7 @@ final class AnnotatedHandlers {
         // The call goes through the bean's proxy, so that its aspects apply.
         Method invocable = AopUtils.selectInvocableMethod(method, bean.getClass());
         ReflectionUtils.makeAccessible(invocable);
-        return Handler.of(eventType, payload, nullable, event -> {
+        return Handler.of(eventType, payload, nullable, asked, HandlerTransaction.limited(event -> {
             try {
                 invocable.invoke(bean, wantsEvent ? event : event.payload());
             } catch (InvocationTargetException e) {
@@ -97,20 +89,13 @@ final class AnnotatedHandlers {
                 }
                 throw e.getCause() instanceof Exception cause ? cause : new UndeclaredThrowableException(e.getCause());
             }
-        });
+        }, asked.getTimeout()));
     }
 
-    private static void check(String name, Object bean, Class<?> type, Method method) {
+    private static void check(String name, Object bean, Method method) {
         Assert.state(method.getParameterCount() == 1 && method.getReturnType() == void.class,
                 () -> name + " must return void, and take only the payload or an Event of it");
         Assert.state(!AopUtils.isCglibProxy(bean) || (method.getModifiers() & (Modifier.FINAL | Modifier.PRIVATE)) == 0,
                 () -> name + " cannot be called through its bean's proxy; make it neither private nor final");
-        Assert.state(!AnnotatedElementUtils.hasAnnotation(method, Async.class)
-                        && !AnnotatedElementUtils.hasAnnotation(type, Async.class),
-                () -> name + " is @Async, so its event would count as applied before it runs; remove that");
-        var transactional = new AnnotationTransactionAttributeSource(false).getTransactionAttribute(method, type);
-        Assert.state(transactional == null || JOINING.contains(transactional.getPropagationBehavior()),
-                () -> name + " would leave the inbox's transaction, and could be applied twice; "
-                        + "use the default propagation");
     }
 }

@@ -18,7 +18,7 @@ import org.springframework.core.NestedExceptionUtils;
 final class Copier implements Runnable {
     private static final Logger log = LoggerFactory.getLogger(Copier.class);
 
-    private final PostriderProperties properties;
+    private final GroupSettings properties;
     private final KafkaSettings kafka;
     private final Backlog backlog;
     private final Semaphore work;
@@ -28,7 +28,7 @@ final class Copier implements Runnable {
     private final ReplayWatch replays = new ReplayWatch(this::replayProgress, System::nanoTime);
     private Topics topics;
 
-    Copier(PostriderProperties properties, KafkaSettings kafka, Backlog backlog, Semaphore work,
+    Copier(GroupSettings properties, KafkaSettings kafka, Backlog backlog, Semaphore work,
             CountDownLatch stopping, Runnable recheckTopics) {
         this.properties = properties;
         this.kafka = kafka;

@@ -3,12 +3,16 @@ package io.github.postrider.spring;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Instant;
-import java.time.LocalDateTime;
 import java.time.ZoneOffset;
+import java.time.format.DateTimeFormatter;
+import java.util.Locale;
 
 /** The kinds of database, and how Postrider's tables hold a time in each. H2 is only for a service's tests. */
 enum Database {
     POSTGRES, MYSQL, MARIADB, H2;
+
+    private static final DateTimeFormatter MYSQL_TIME =
+            DateTimeFormatter.ofPattern("uuuu-MM-dd HH:mm:ss.SSSSSS", Locale.ROOT).withZone(ZoneOffset.UTC);
 
     static Database of(Connection connection) throws SQLException {
         var server = connection.getMetaData();
@@ -27,12 +31,21 @@ enum Database {
         return this == MYSQL || this == MARIADB;
     }
 
-    /** Returns a parameter that no driver converts to the JVM's zone. */
+    /** Returns what precedes a table's name in a schema, which may be null. H2 has its plain names in upper case. */
+    String prefix(String schema) {
+        if (schema == null) {
+            return "";
+        }
+        String mark = isMySqlOrMariaDb() ? "`" : "\"";
+        return mark + (this == H2 ? schema.toUpperCase(Locale.ROOT) : schema).replace(mark, mark + mark) + mark + ".";
+    }
+
+    /** Returns a parameter that no driver converts to the JVM's zone, or cuts to seconds as Connector/J can. */
     Object inUtc(Instant time) {
         return switch (this) {
             case POSTGRES -> time.toString();
             case H2 -> time.atOffset(ZoneOffset.UTC);
-            case MYSQL, MARIADB -> LocalDateTime.ofInstant(time, ZoneOffset.UTC);
+            case MYSQL, MARIADB -> MYSQL_TIME.format(time);
         };
     }
 }

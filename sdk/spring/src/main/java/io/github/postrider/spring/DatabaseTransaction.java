@@ -30,7 +30,10 @@ final class DatabaseTransaction implements TransactionSynchronization, PriorityO
     private final HibernateSession session;
     private Database database;
     private Runnable lastCheck;
+    private IllegalStateException failure;
     private boolean involved;
+    private boolean suspended;
+    private boolean committing;
     private boolean committed;
 
     private DatabaseTransaction(TransactionManager manager, ConnectionHolder holder, TransactionStatus status) {
@@ -54,6 +57,11 @@ final class DatabaseTransaction implements TransactionSynchronization, PriorityO
     static Optional<DatabaseTransaction> find(DataSource dataSource) {
         return Optional.ofNullable(holderOf(dataSource))
                 .map(holder -> (DatabaseTransaction) TransactionSynchronizationManager.getResource(holder));
+    }
+
+    /** Returns the thread's current transaction, if it is too late for it to call a new BEFORE_COMMIT listener. */
+    static Optional<DatabaseTransaction> committing() {
+        return onThisThread().stream().filter(it -> it.committing && !it.suspended).findFirst();
     }
 
     /** Returns the transaction with which a statement on this DataSource would commit, and throws if there is none. */
@@ -96,7 +104,7 @@ final class DatabaseTransaction implements TransactionSynchronization, PriorityO
 
     private static String ended() {
         return "the transaction has already ended, so the event could be lost; write it before the commit, "
-                + "for example in a @TransactionalEventListener(phase = BEFORE_COMMIT)";
+                + "for example in a plain @EventListener";
     }
 
     Connection connection() {
@@ -134,15 +142,60 @@ final class DatabaseTransaction implements TransactionSynchronization, PriorityO
         }
     }
 
+    /** Returns false, and sends nothing, in a callback of Hibernate's, which forbids a flush. */
+    boolean flushOutsideCallbacks() {
+        boolean allowed = session == null || !session.isCalling();
+        if (allowed) {
+            flushChanges();
+        }
+        return allowed;
+    }
+
+    /** Returns an exception to throw, which fails the commit even if someone catches it. */
+    IllegalStateException fail(String message) {
+        failure = new IllegalStateException(message);
+        return failure;
+    }
+
     /** Sets what runs after all of the service's callbacks. If it throws, the transaction rolls back. */
     void checkBeforeCommit(Runnable check) {
         lastCheck = check;
     }
 
     void aboutToCommit(TransactionExecution execution) {
+        if (failure != null && execution == status) {
+            throw failure;
+        }
         if (lastCheck != null && execution == status) {
             lastCheck.run();
         }
+    }
+
+    @Override
+    public void suspend() {
+        suspended = true;
+    }
+
+    @Override
+    public void resume() {
+        suspended = false;
+    }
+
+    /** Spring calls this before the rollback, which must also undo what MyBatis still holds back. */
+    @Override
+    public void savepointRollback(Object savepoint) {
+        try {
+            if (Libraries.MYBATIS) {
+                MyBatisBatches.flush();
+            }
+        } catch (RuntimeException e) {
+            LoggerFactory.getLogger(getClass()).debug("the undone statements failed: {}", e.getClass().getName());
+        }
+    }
+
+    @Override
+    public void beforeCommit(boolean readOnly) {
+        committing = true;
     }
 
     @Override

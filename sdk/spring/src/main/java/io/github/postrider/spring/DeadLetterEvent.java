@@ -9,7 +9,8 @@ import org.apache.kafka.clients.consumer.ConsumerRecord;
  * @param type the event's type, or null if it has none
  * @param error what the handler threw, or else why the event was refused. Its message can quote the payload.
  */
-public record DeadLetterEvent(String eventId, String type, ConsumerRecord<byte[], byte[]> record, Throwable error) {
+public record DeadLetterEvent(
+        String eventId, String type, ConsumerRecord<byte[], byte[]> record, Throwable error, String group) {
     @Override
     public String toString() {
         return "dead letter of event " + eventId;

@@ -21,10 +21,10 @@ final class DeadLetters {
     static final int MAX_BYTES = 32 << 20;
     static final int REASON_BYTES = 1024;
 
-    private final PostriderProperties properties;
+    private final GroupSettings properties;
     private final KafkaTemplate<byte[], byte[]> template;
 
-    DeadLetters(PostriderProperties properties, KafkaSettings kafka) {
+    DeadLetters(GroupSettings properties, KafkaSettings kafka) {
         this.properties = properties;
         var producers = new DefaultKafkaProducerFactory<byte[], byte[]>(kafka.producer());
         // The shutdown has already waited for the dead letters that Kafka takes.
@@ -41,7 +41,7 @@ final class DeadLetters {
     }
 
     /** The commands recognize a consumer that parks keys by the order of these. */
-    static Headers headers(PostriderProperties properties, Delivery delivery) {
+    static Headers headers(GroupSettings properties, Delivery delivery) {
         var headers = new RecordHeaders();
         for (var header : delivery.record.headers()) {
             if (!header.key().startsWith("postrider_dead_") && !header.key().startsWith("postrider_origin_")) {

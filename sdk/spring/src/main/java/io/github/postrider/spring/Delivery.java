@@ -67,7 +67,7 @@ final class Delivery {
     /** Whether the inbox has taken it for new. */
     boolean unapplied;
     /** The processed_at of the inbox row that the last unfinished attempt inserted. */
-    Instant inboxRow;
+    InboxTable.Inserted inboxRow;
     volatile Failure failure;
     volatile String waitsFor = "running";
     volatile String lastFailure;

@@ -4,7 +4,8 @@ import java.time.Instant;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 
 /**
- * Applies the events of one type, as an alternative to {@link PostriderHandler}. Declare each handler as a bean:
+ * Applies the events of one type, for {@code postrider.group}, as an alternative to {@link PostriderHandler}. Declare
+ * each handler as a bean:
  *
  * <pre>{@code
  * return new EventHandler<>("UserRenamed", UserRenamed.class, event -> users.rename(event.payload()));

@@ -33,8 +33,9 @@ final class Grants {
             } catch (SQLException e) {
                 var error = new DatabaseError(e);
                 if (error.code().matches("SQLSTATE 42P01|MySQL 1146")) {
-                    throw new Failure(Kind.UNAVAILABLE,
-                            "the table " + table + " is missing; run postrider schema apply --only inbox");
+                    String usual = "run postrider schema apply --only inbox";
+                    throw new Failure(Kind.UNAVAILABLE, "the table " + table + " is missing; "
+                            + (table.equals("inbox_events") ? InboxSchema.remedy(sql, table, usual) : usual));
                 }
                 if (error.lacksGrant()) {
                     throw new Failure(Kind.UNAVAILABLE,

@@ -7,6 +7,8 @@ import io.github.postrider.spring.EventHandler.Event;
 import io.github.postrider.spring.Failure.Kind;
 import java.io.IOException;
 import java.lang.reflect.Type;
+import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
@@ -16,22 +18,31 @@ import java.util.function.Consumer;
 import java.util.regex.Pattern;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
-import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.core.ResolvableType;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.util.Assert;
 
-/** Decodes an event and calls the handler of its type. */
-final class Handlers implements SmartInitializingSingleton {
+/** Decodes an event and calls one group's handler of its type. */
+final class Handlers {
     /** The payload's type is that inside an Optional, if the handler takes one. */
-    record Handler(String type, Type payloadType, Tombstone tombstone, Action<Object> action) {
-        static Handler of(String type, Type declared, boolean nullable, Action<Object> action) {
+    record Handler(String type, Type payloadType, Tombstone tombstone, TransactionDefinition transaction,
+            Action<Object> action) {
+        static Handler of(
+                String type, Type declared, boolean nullable, TransactionDefinition asked, Action<Object> action) {
             var resolved = ResolvableType.forType(declared);
             if (resolved.toClass() == Optional.class) {
                 Type inner = resolved.getGeneric(0).resolve() == null ? Object.class : resolved.getGeneric(0).getType();
-                return new Handler(type, inner, Tombstone.EMPTY, action);
+                return new Handler(type, inner, Tombstone.EMPTY, asked, action);
             }
-            return new Handler(type, declared, nullable || declared == Void.class ? Tombstone.NULL : null, action);
+            Tombstone tombstone = nullable || declared == Void.class ? Tombstone.NULL : null;
+            return new Handler(type, declared, tombstone, asked, action);
+        }
+
+        @SuppressWarnings("unchecked") // The payload is decoded as the bean's own type.
+        static Handler of(EventHandler<?> bean) {
+            var action = (Action<Object>) bean.action();
+            return of(bean.type(), bean.payloadType(), false, TransactionDefinition.withDefaults(), action);
         }
     }
 
@@ -44,25 +55,22 @@ final class Handlers implements SmartInitializingSingleton {
     private static final Pattern NO_PAYLOADS = Pattern.compile("org\\.apache\\.kafka\\.clients\\.consumer\\.|"
             + "org\\.springframework\\.messaging\\.Message\\b|" + Pattern.quote(Event.class.getName()));
 
+    final GroupSettings settings;
     private final Map<String, Handler> byType = new HashMap<>();
     private final Set<String> logged = ConcurrentHashMap.newKeySet();
-    private final PostriderProperties properties;
     private final Json json;
     private final ConfigurableListableBeanFactory beans;
     private Consumer<Reader.Payload> validation = payload -> {};
     private volatile Reader reader;
 
-    Handlers(PostriderProperties properties, Json json, ConfigurableListableBeanFactory beans) {
-        this.properties = properties;
+    Handlers(GroupSettings settings, Json json, ConfigurableListableBeanFactory beans) {
+        this.settings = settings;
         this.json = json;
         this.beans = beans;
     }
 
-    /** Only now do all beans exist, with their proxies. */
-    @Override
-    public void afterSingletonsInstantiated() {
-        beans.getBeanProvider(EventHandler.class).forEach(bean -> add(handlerOf(bean)));
-        AnnotatedHandlers.find(beans).forEach(this::add);
+    /** Follows the last handler that is added. */
+    void prepare() {
         if (!byType.isEmpty()) {
             json.require();
             useKeys(null);
@@ -78,25 +86,33 @@ final class Handlers implements SmartInitializingSingleton {
                 file == null || file.isEmpty() ? null : new Keys(file, json));
     }
 
-    @SuppressWarnings("unchecked") // The payload is decoded as the bean's own type.
-    private static Handler handlerOf(EventHandler<?> bean) {
-        return Handler.of(bean.type(), bean.payloadType(), false, (Action<Object>) bean.action());
-    }
-
-    private void add(Handler handler) {
+    void add(Handler handler) {
         String type = handler.type();
         Assert.state(type != null && !type.isBlank(), "a handler has no event type; name one");
         Assert.state(Libraries.KAFKA, () -> type + " has a handler, but " + PostriderConsumer.NO_KAFKA);
         Assert.state(!NO_PAYLOADS.matcher(handler.payloadType().getTypeName()).find(), () -> "the handler of " + type
                 + " takes a " + handler.payloadType().getTypeName() + ", but it gets one event at a time, and batches "
                 + "are not supported; take the payload, or an Event of it, which also has the record");
-        Assert.state(!properties.ignoredTypes().contains(type),
-                () -> type + " is both handled and ignored; remove it from postrider.ignored-types");
-        Assert.state(byType.put(type, handler) == null, () -> type + " has two handlers; merge them into one");
+        Assert.state(!settings.ignoredTypes().contains(type),
+                () -> type + " is both handled and ignored; remove it from " + settings.prefix() + "ignored-types");
+        Assert.state(byType.put(type, handler) == null,
+                () -> type + " has two handlers; merge them into one, or give each a group of its own");
     }
 
     Set<String> types() {
         return byType.keySet();
+    }
+
+    /** Returns the seconds that the handler of a type allows its transaction, or -1. */
+    int timeout(String type) {
+        Handler handler = byType.get(type);
+        return handler == null ? TransactionDefinition.TIMEOUT_DEFAULT : handler.transaction().getTimeout();
+    }
+
+    void requireIsolation(Connection connection) throws SQLException {
+        for (Handler handler : byType.values()) {
+            HandlerTransaction.requireIsolation(handler, connection);
+        }
     }
 
     /** It names each type that only the star covers once, because a misspelled handler would look the same. */
@@ -122,7 +138,7 @@ final class Handlers implements SmartInitializingSingleton {
         Handler handler = byType.get(delivery.type);
         if (handler == null) {
             throw new Failure(Kind.UNKNOWN_TYPE, "no handler for type " + Delivery.printable(delivery.type)
-                    + "; add one, or list it in postrider.ignored-types");
+                    + "; add one, or list it in " + settings.prefix() + "ignored-types");
         }
         handler.action().apply(new Event<>(delivery.id, payload(delivery, handler), delivery.record, delivery.type,
                 delivery.originTopic, delivery.originPartition(), delivery.originOffset(), delivery.time(),

@@ -71,7 +71,7 @@ final class HibernateSession {
     /** Another Synchronization of Hibernate's can write after the last check. */
     void requireAllInserted() {
         Assert.state(inserts.isEmpty(), "the transaction has committed without an event that was written after "
-                + "Hibernate's last flush; write it from a @TransactionalEventListener(phase = BEFORE_COMMIT)");
+                + "Hibernate's last flush; write it from the service's method, or a plain @EventListener");
     }
 
     void rollBack() {

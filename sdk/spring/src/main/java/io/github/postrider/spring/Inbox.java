@@ -15,6 +15,7 @@ import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionException;
 import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.support.DefaultTransactionDefinition;
 
 /** Applies each event once, by committing its id and its handler's changes in one transaction. */
 final class Inbox {
@@ -39,20 +40,21 @@ final class Inbox {
     final Parked parked;
     /** It is told when the database did not answer before a handler began. */
     volatile Consumer<Failure> onOutage = failure -> {};
-    private final PostriderProperties properties;
+    private final GroupSettings properties;
     private final DataSource dataSource;
     private final PlatformTransactionManager transactions;
     private final Handlers handlers;
-    private volatile List<Outbox> undescribed;
+    private final List<Outbox> outboxes;
+    private volatile boolean prepared;
     private volatile boolean closed;
 
-    Inbox(PostriderProperties properties, DataSource dataSource, PlatformTransactionManager transactions,
+    Inbox(GroupSettings properties, DataSource dataSource, PlatformTransactionManager transactions,
             Handlers handlers, List<Outbox> outboxes) {
         this.properties = properties;
         this.dataSource = dataSource;
         this.transactions = transactions;
         this.handlers = handlers;
-        this.undescribed = outboxes;
+        this.outboxes = outboxes;
         parked = new Parked(properties.group(), properties.onFailure(), this::apart);
     }
 
@@ -64,7 +66,7 @@ final class Inbox {
         delivery.handled = false;
         try {
             requireUnheld(delivery);
-            describeOutboxes();
+            prepare();
             Standing standing = parked.lookUp(delivery);
             findBareId(delivery);
             // Only its replay may apply a parked event.
@@ -82,7 +84,7 @@ final class Inbox {
 
     /** Runs the consumer's own work, whose failure never makes a dead letter, in a transaction of its own. */
     <T> T apart(Sql.Work<T> work) {
-        return finish(begin(), work);
+        return finish(begin(TransactionDefinition.TIMEOUT_DEFAULT), work);
     }
 
     private <T> T finish(TransactionStatus status, Sql.Work<T> work) {
@@ -114,29 +116,29 @@ final class Inbox {
         }
     }
 
-    /** MySQL's catalog would start the snapshot of the first handler that writes an event, so it is read before. */
-    private void describeOutboxes() {
-        if (undescribed.isEmpty()) {
-            return;
+    /** Does what the start cannot while the database is down. */
+    private void prepare() {
+        if (!prepared) {
+            prepared = apart(sql -> {
+                try {
+                    handlers.requireIsolation(sql.connection());
+                    // MySQL's catalog would start the snapshot of the first handler that writes an event.
+                    if (sql.database() == Database.MYSQL) {
+                        outboxes.forEach(outbox -> outbox.describe(dataSource, sql.database()));
+                    }
+                } catch (IllegalStateException e) {
+                    throw new Failure(Kind.UNAVAILABLE, e.getMessage());
+                } catch (DataAccessException e) {
+                    throw new Failure(Kind.UNAVAILABLE, "cannot read the outbox's columns", e);
+                }
+                return true;
+            });
         }
-        TransactionStatus status = begin();
-        try {
-            Database database = current().database();
-            if (database == Database.MYSQL) {
-                undescribed.forEach(outbox -> outbox.describe(dataSource, database));
-            }
-        } catch (DataAccessException e) {
-            throw rollBack(status, new Failure(Kind.UNAVAILABLE, "cannot read the outbox's columns", e));
-        } catch (RuntimeException | Error e) {
-            throw rollBack(status, e);
-        }
-        undescribed = List.of();
-        transactions.rollback(status);
     }
 
     /** TransactionTemplate is not used, because it can log the handler's exception. */
     private Outcome inTransaction(Delivery delivery, Standing standing) {
-        TransactionStatus status = beginAttempt(delivery.track);
+        TransactionStatus status = beginAttempt(delivery.track, handlers.timeout(delivery.type));
         DatabaseTransaction transaction;
         Outcome outcome;
         try {
@@ -169,13 +171,13 @@ final class Inbox {
     }
 
     /** Doubts are settled in another transaction, because on MySQL a read would start the handler's snapshot. */
-    private TransactionStatus beginAttempt(Track track) {
-        TransactionStatus status = begin();
+    private TransactionStatus beginAttempt(Track track, int timeout) {
+        TransactionStatus status = begin(timeout);
         if (track == null || !track.isInDoubt()) {
             return status;
         }
         finish(status, sql -> track.verify(new PositionTable(sql, properties.group())));
-        return begin();
+        return begin(timeout);
     }
 
     private static void requireUnheld(Delivery delivery) {
@@ -206,8 +208,8 @@ final class Inbox {
 
     /** Inserts the inbox row, and returns APPLIED if the handler is to run. */
     Outcome claim(DatabaseTransaction transaction, Delivery delivery, Standing standing) {
-        Sql sql = sql(transaction);
         try {
+            Sql sql = sql(transaction);
             if (delivery.replayed) {
                 sql.briefly(it -> parked.unpark(it, delivery));
             }
@@ -221,7 +223,7 @@ final class Inbox {
                 throw delivery.unidentified != null ? delivery.unidentified : new Failure(Kind.NO_ID, "the record has "
                         + "no usable id; set event_id to at most 255 characters, or declare an EventDecoder");
             }
-            Instant row = table(sql).insert(delivery.id, delivery.isInherited() || delivery.attempts > 1);
+            InboxTable.Inserted row = table(sql).insert(delivery.id, delivery.isInherited() || delivery.attempts > 1);
             if (row == null && isUnfinished(sql, delivery)) {
                 throw partlyApplied(null);
             }
@@ -283,7 +285,12 @@ final class Inbox {
         transaction.flushChanges();
         try {
             Sql sql = sql(transaction);
-            if (!(sql.database().isMySqlOrMariaDb() ? parked.unmark(sql, delivery) : isUnfinished(sql, delivery))) {
+            boolean intact = switch (sql.database()) {
+                case POSTGRES -> !table(sql).isAborted(delivery.inboxRow.transaction());
+                case MYSQL, MARIADB -> parked.unmark(sql, delivery);
+                case H2 -> isUnfinished(sql, delivery);
+            };
+            if (!intact) {
                 throw new Failure(Kind.RETRIABLE, ABORTED);
             }
         } catch (SQLException e) {
@@ -319,7 +326,7 @@ final class Inbox {
     /** Reports whether the inbox has a row that an unfinished attempt inserted. */
     private boolean isUnfinished(Sql sql, Delivery delivery) throws SQLException {
         return sql.database().isMySqlOrMariaDb() ? parked.isUnfinished(sql, delivery)
-                : delivery.inboxRow != null && delivery.inboxRow.equals(table(sql).find(delivery.id));
+                : delivery.inboxRow != null && delivery.inboxRow.processedAt().equals(table(sql).find(delivery.id));
     }
 
     private static Failure partlyApplied(Throwable cause) {
@@ -340,13 +347,15 @@ final class Inbox {
         return new InboxTable(sql, properties.group());
     }
 
-    private static Sql sql(DatabaseTransaction transaction) {
-        return new Sql(transaction.connection(), transaction.database());
+    private Sql sql(DatabaseTransaction transaction) throws SQLException {
+        return properties.schema().on(transaction.connection(), transaction.database(), 0);
     }
 
-    private TransactionStatus begin() {
+    private TransactionStatus begin(int timeout) {
+        var definition = new DefaultTransactionDefinition();
+        definition.setTimeout(timeout);
         try {
-            return transactions.getTransaction(TransactionDefinition.withDefaults());
+            return transactions.getTransaction(definition);
         } catch (RuntimeException e) {
             throw new Failure(Kind.UNREACHABLE, "cannot begin a transaction", e);
         }

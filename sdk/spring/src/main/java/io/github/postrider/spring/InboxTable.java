@@ -6,6 +6,9 @@ import java.time.OffsetDateTime;
 
 /** The statements on the inbox's tables. Except on MySQL, an attempt knows its own row by processed_at. */
 record InboxTable(Sql sql, String group) {
+    /** The transaction's id is known only on PostgreSQL. */
+    record Inserted(Instant processedAt, String transaction) {}
+
     private static final String INSERT = "INSERT INTO inbox_events (consumer_group, event_id) VALUES (?, ?)";
     // This is Sql.briefly in one statement. A duplicate leaves the setting to a transaction that runs no handler.
     private static final String POSTGRES_INSERT = """
@@ -13,17 +16,21 @@ record InboxTable(Sql sql, String group) {
             INSERT INTO inbox_events (consumer_group, event_id)
             SELECT ?, ? FROM own WHERE set_config('lock_timeout', '1s', true) IS NOT NULL
             ON CONFLICT (consumer_group, event_id) DO NOTHING
-            RETURNING processed_at, set_config('lock_timeout', (SELECT setting FROM own), true)""";
+            RETURNING processed_at, CAST(pg_current_xact_id() AS text),
+                set_config('lock_timeout', (SELECT setting FROM own), true)""";
     private static final int MYSQL_DUPLICATE_KEY = 1062;
     private static final int H2_DUPLICATE_KEY = 23505;
 
     /**
-     * Returns the new row's processed_at, or null for a duplicate. After a SELECT, two members could both go on.
+     * Returns the new row, or null for a duplicate. After a SELECT, two members could both go on.
      * The wait for another member's row is short. On MySQL that costs two statements, so it is only if one is likely.
      */
-    Instant insert(String id, boolean contested) throws SQLException {
+    Inserted insert(String id, boolean contested) throws SQLException {
         if (sql.database() == Database.POSTGRES) {
-            return time(POSTGRES_INSERT, group, id);
+            try (var insert = sql.prepare(POSTGRES_INSERT, group, id); var rows = insert.executeQuery()) {
+                return !rows.next() ? null
+                        : new Inserted(rows.getObject(1, OffsetDateTime.class).toInstant(), rows.getString(2));
+            }
         }
         boolean mysql = sql.database().isMySqlOrMariaDb();
         try {
@@ -40,7 +47,12 @@ record InboxTable(Sql sql, String group) {
             }
             throw e;
         }
-        return mysql ? Instant.EPOCH : find(id);
+        return new Inserted(mysql ? Instant.EPOCH : find(id), null);
+    }
+
+    /** This needs no table, for which a handler's SET LOCAL ROLE could have taken the privilege. */
+    boolean isAborted(String transaction) throws SQLException {
+        return sql.texts("SELECT pg_catalog.pg_xact_status(CAST(? AS xid8))", transaction).contains("aborted");
     }
 
     /** Returns the row's processed_at, or null if there is no row. */

@@ -33,18 +33,21 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
     private static final String REQUEST_TIMEOUT = "request.timeout.ms";
     private static final String CALL_TIMEOUT = "default.api.timeout.ms";
 
-    static KafkaSettings of(ApplicationContext context, PostriderProperties properties) {
+    static KafkaSettings of(ApplicationContext context, GroupSettings properties) {
         ConsumerFactory<?, ?> consumers = only(context, ConsumerFactory.class);
         Assert.state(consumers != null, "postrider.group is set, but " + PostriderConsumer.NO_KAFKA);
         ProducerFactory<?, ?> producers = only(context, ProducerFactory.class);
         KafkaAdmin admins = context.getBeanProvider(KafkaAdmin.class).getIfUnique();
 
-        Map<String, Object> base = consumers.getConfigurationProperties();
+        Map<String, Object> base = new HashMap<>(consumers.getConfigurationProperties());
+        if (!properties.isTopLevel()) { // Clients with one id would share their metrics.
+            base.computeIfPresent("client.id", (key, id) -> id + "-" + properties.group());
+        }
         // The service's other listeners share this setting, so it does not show what is meant for this consumer.
         String reset = String.valueOf(base.get("auto.offset.reset")).strip();
         Assert.state(properties.start() != null || !reset.matches("(?i)latest|by_duration.*"), () ->
                 "spring.kafka.consumer.auto-offset-reset is " + reset + ", which the starter does not follow; set "
-                        + "postrider.start=latest to skip the history of a new group, or earliest to apply it");
+                        + properties.prefix() + "start=latest to skip a new group's history, or earliest to apply it");
         Map<String, Object> producing = producers == null ? Map.of() : producers.getConfigurationProperties();
         Map<String, Object> administering = admins == null ? Map.of() : admins.getConfigurationProperties();
         var consumer = consumer(copy(base, Map.of()), properties.group());

@@ -40,7 +40,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     private enum Detail { REPORT, NAMES, MARK, NOTHING }
 
     private final Consumer<byte[], byte[]> consumer;
-    private final PostriderProperties properties;
+    private final GroupSettings properties;
     private final Backlog backlog;
     private final Parked parked;
     private final Intake intake;
@@ -57,7 +57,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     private volatile String membership = JOINING;
     private volatile boolean connected = true;
 
-    Member(Consumer<byte[], byte[]> consumer, PostriderProperties properties, Backlog backlog, Parked parked,
+    Member(Consumer<byte[], byte[]> consumer, GroupSettings properties, Backlog backlog, Parked parked,
             Intake intake, Positions positions, Duration maxPollInterval, Latest latest) {
         this.consumer = consumer;
         this.properties = properties;

@@ -10,7 +10,7 @@ import org.springframework.util.Assert;
 final class OtherListeners {
     private OtherListeners() {}
 
-    static void requireApart(ApplicationContext context, PostriderProperties properties) {
+    static void requireApart(ApplicationContext context, GroupSettings properties) {
         context.getBeanProvider(KafkaListenerEndpointRegistry.class).stream()
                 .flatMap(registry -> registry.getListenerContainers().stream())
                 .filter(listener -> listener.isAutoStartup() && properties.group().equals(listener.getGroupId()))

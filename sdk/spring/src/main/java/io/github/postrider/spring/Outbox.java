@@ -2,6 +2,7 @@ package io.github.postrider.spring;
 
 import java.time.ZoneId;
 import java.util.Map;
+import java.util.Set;
 import javax.sql.DataSource;
 import org.springframework.jdbc.core.JdbcTemplate;
 
@@ -12,21 +13,27 @@ import org.springframework.jdbc.core.JdbcTemplate;
  * what JPA or MyBatis has held back, so it can throw what the commit would have thrown.
  */
 public class Outbox {
+    private static final Set<String> COMMON_COLUMNS =
+            Set.of("event_id", "aggregate_type", "aggregate_id", "event_type", "topic", "message_key");
+
     private final DataSource dataSource;
     private final JdbcTemplate jdbc;
     private final Json json;
     private final Tracing tracing;
     private final Runnable createTables;
+    private final String schema;
     private final String tableName;
     private final ZoneId zone;
     private volatile OutboxTable described;
 
-    Outbox(DataSource dataSource, Json json, Tracing tracing, Runnable createTables, String tableName, ZoneId zone) {
+    Outbox(DataSource dataSource, Json json, Tracing tracing, Runnable createTables, String schema, String tableName,
+            ZoneId zone) {
         this.dataSource = dataSource;
         this.jdbc = new JdbcTemplate(dataSource);
         this.json = json;
         this.tracing = tracing;
         this.createTables = createTables;
+        this.schema = schema;
         this.tableName = OutboxTable.identifier(tableName);
         this.zone = zone;
     }
@@ -38,12 +45,12 @@ public class Outbox {
 
     /** Also names the zone of a {@code next_retry_at} that has none. The default is the database session's. */
     public Outbox withTable(String table, ZoneId timeZone) {
-        return new Outbox(dataSource, json, tracing, () -> {}, table, timeZone);
+        return new Outbox(dataSource, json, tracing, () -> {}, schema, table, timeZone);
     }
 
     /** Returns a writer for the same table in another database, whose transaction manager must be a bean. */
     public Outbox withDataSource(DataSource other) {
-        return new Outbox(other, json, tracing, () -> {}, tableName, zone);
+        return new Outbox(other, json, tracing, () -> {}, schema, tableName, zone);
     }
 
     /** Writes an event with the arguments of {@link OutboxEvent#of}, and returns its id. */
@@ -68,24 +75,62 @@ public class Outbox {
      */
     public String write(OutboxEvent event) {
         var transaction = DatabaseTransaction.require(dataSource);
-        HibernateSession session = transaction.session();
-        boolean inCallback = session != null && session.isCalling();
-        if (!inCallback) {
-            transaction.flushChanges();
+        // Before the first write, the flush goes first if it can, because MySQL's catalog starts the snapshot.
+        if (!COMMON_COLUMNS.containsAll(event.columns.keySet())) {
+            requireColumns(event, transaction.database());
         }
-        var row = new OutboxRow(event, table(transaction.database()), zone, json, tracing);
-        if (inCallback) {
-            session.insertAfterFlush(() -> row.insert(jdbc));
-        } else {
+        boolean flushed = transaction.flushOutsideCallbacks();
+        var row = new OutboxRow(event, requireColumns(event, transaction.database()), zone, json, tracing);
+        if (flushed) {
             row.insert(jdbc);
+        } else {
+            transaction.session().insertAfterFlush(() -> row.insert(jdbc));
         }
         return row.id();
+    }
+
+    /**
+     * Deletes a scheduled event. If this returns true and the transaction commits, the event is never published.
+     *
+     * <p>It returns false if the transaction sees no such event, if the event is due within a second, or if a relay has
+     * tried to send it. It flushes as a write does, and needs the privileges SELECT and DELETE.
+     *
+     * @throws IllegalStateException in log-only mode, or if that cannot be ruled out. The transaction stays usable.
+     */
+    public boolean cancel(String id) {
+        return cancel(id, null);
+    }
+
+    /**
+     * Cancels an event in a mapped table.
+     *
+     * @param untried an SQL condition for rows that no relay has tried to send. Never build it from input.
+     */
+    public boolean cancel(String id, String untried) {
+        var transaction = DatabaseTransaction.require(dataSource);
+        transaction.flushOutsideCallbacks();
+        var cancellation = new Cancellation(jdbc, table(transaction.database()), zone);
+        return cancellation.cancel(transaction.connection(), id, untried);
+    }
+
+    /** On PostgreSQL, an INSERT with an unknown column would end the caller's transaction. */
+    private OutboxTable requireColumns(OutboxEvent event, Database database) {
+        OutboxTable table = table(database);
+        if (table.unknown(event.columns.keySet()).isPresent()) { // A migration may have added it.
+            table = OutboxTable.describe(jdbc, database, schema, tableName);
+            described = table;
+            table.unknown(event.columns.keySet()).ifPresent(column -> {
+                throw new IllegalArgumentException(
+                        column + " is not a column of " + tableName + " that this user may write; check its spelling");
+            });
+        }
+        return table;
     }
 
     /** Reads the table's columns now, if it is in this database, so that the first write need not. */
     void describe(DataSource in, Database database) {
         if (described == null && in == dataSource) {
-            described = OutboxTable.describe(jdbc, database, tableName);
+            described = OutboxTable.describe(jdbc, database, schema, tableName);
         }
     }
 
@@ -93,11 +138,11 @@ public class Outbox {
         OutboxTable table = described;
         // A missing table is looked for again, because a migration may create it.
         if (table == null || table.types().isEmpty()) {
-            table = OutboxTable.describe(jdbc, database, tableName);
+            table = OutboxTable.describe(jdbc, database, schema, tableName);
             if (table.types().isEmpty()) {
                 // A bean that writes while it is created comes before the starter's own initialization.
                 createTables.run();
-                table = OutboxTable.describe(jdbc, database, tableName);
+                table = OutboxTable.describe(jdbc, database, schema, tableName);
             }
             described = table;
         }

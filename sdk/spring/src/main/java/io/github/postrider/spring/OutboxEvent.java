@@ -1,9 +1,12 @@
 package io.github.postrider.spring;
 
 import java.time.Instant;
+import java.util.Arrays;
+import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Objects;
 import org.springframework.util.Assert;
 
 /**
@@ -12,6 +15,8 @@ import org.springframework.util.Assert;
  * <pre>{@code
  * outbox.write(OutboxEvent.of("Order", id, "PaymentDue", payload).key("Order-" + id).notBefore(tomorrow));
  * }</pre>
+ *
+ * Each step changes the event itself. Two events with the same parts are equal, so a test can compare them.
  */
 public final class OutboxEvent {
     final Object payload;
@@ -64,5 +69,67 @@ public final class OutboxEvent {
     public OutboxEvent column(String name, Object value) {
         columns.put(OutboxTable.identifier(name).toLowerCase(Locale.ROOT), value);
         return this;
+    }
+
+    public String aggregateType() {
+        return Objects.toString(columns.get("aggregate_type"), null);
+    }
+
+    public String aggregateId() {
+        return Objects.toString(columns.get("aggregate_id"), null);
+    }
+
+    public String type() {
+        return Objects.toString(columns.get("event_type"), null);
+    }
+
+    /** Returns the key that was set, or null. */
+    public String key() {
+        return Objects.toString(columns.get("message_key"), null);
+    }
+
+    /** Returns the topic that was set, or null. */
+    public String topic() {
+        return Objects.toString(columns.get("topic"), null);
+    }
+
+    public Object payload() {
+        return payload;
+    }
+
+    public Map<String, String> headers() {
+        return Collections.unmodifiableMap(headers);
+    }
+
+    /** Returns the time that was set, or null. */
+    public Instant notBefore() {
+        return notBefore;
+    }
+
+    /** Returns the columns that are set, including those of the aggregate, the type, the key and the topic. */
+    public Map<String, Object> columns() {
+        return Collections.unmodifiableMap(columns);
+    }
+
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof OutboxEvent event && Arrays.deepEquals(parts(), event.parts());
+    }
+
+    @Override
+    public int hashCode() {
+        return Arrays.deepHashCode(parts());
+    }
+
+    /** It leaves out the values of the payload, the headers and further columns, which do not belong in a log. */
+    @Override
+    public String toString() {
+        return "OutboxEvent[%s of %s %s, key=%s, topic=%s, notBefore=%s, headers=%s, payload=%s]".formatted(
+                type(), aggregateType(), aggregateId(), key(), topic(), notBefore, headers.keySet(),
+                payload == null ? null : payload.getClass().getSimpleName());
+    }
+
+    private Object[] parts() {
+        return new Object[] {payload, columns, headers, notBefore};
     }
 }

@@ -52,12 +52,11 @@ final class OutboxRow {
                 .map(value -> value instanceof Computed computed ? computed.sql() : "?").collect(joining(", "));
         String sql = "INSERT INTO %s (%s) VALUES (%s)"
                 .formatted(table.name(), String.join(", ", values.keySet()), marks);
+        String missing = table.types().isEmpty() ? table.whyMissing(jdbc) : null;
         try {
             jdbc.update(sql, values.entrySet().stream().map(it -> parameter(it.getKey(), it.getValue())).toArray());
         } catch (BadSqlGrammarException e) {
-            throw !table.types().isEmpty() ? e : new InvalidDataAccessResourceUsageException("the table " + table.name()
-                    + " is missing, or this user may not use it; `postrider schema print` has the migration, "
-                    + "whose directory must be in spring.flyway.locations", e);
+            throw missing == null ? e : new InvalidDataAccessResourceUsageException(missing, e);
         }
     }
 

@@ -5,8 +5,10 @@ import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
+import org.springframework.jdbc.core.ConnectionCallback;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.RowCallbackHandler;
 import org.springframework.util.Assert;
@@ -15,10 +17,12 @@ import org.springframework.util.Assert;
  * An outbox table as the catalog describes it, because a value's form depends on its column. A table that is missing
  * or hidden has no types, and the INSERT then reports the cause.
  *
+ * @param prefix its schema and a dot, as in a statement, or nothing
  * @param own whether it is Postrider's table, under any name
  * @param takesHeaders whether it has a column for headers that the user may write
  */
-record OutboxTable(String name, Database database, Map<String, String> types, boolean own, boolean takesHeaders) {
+record OutboxTable(String prefix, String bareName, Database database, Map<String, String> types, boolean own,
+        boolean takesHeaders) {
     private record Column(String type, String collation, boolean writable) {}
 
     private static final Pattern IDENTIFIER = Pattern.compile("\\w+(\\.\\w+)?");
@@ -41,21 +45,23 @@ record OutboxTable(String name, Database database, Map<String, String> types, bo
             SELECT COLUMN_NAME, DATA_TYPE, '', TRUE FROM INFORMATION_SCHEMA.COLUMNS
             WHERE UPPER(TABLE_SCHEMA) = UPPER(COALESCE(?, CURRENT_SCHEMA)) AND UPPER(TABLE_NAME) = UPPER(?)""";
 
-    static OutboxTable describe(JdbcTemplate jdbc, Database database, String name) {
+    /** The schema, which may be null, applies to a name without one. */
+    static OutboxTable describe(JdbcTemplate jdbc, Database database, String schema, String name) {
         var columns = new HashMap<String, Column>();
         RowCallbackHandler add = row -> columns.put(
                 lower(row, 1), new Column(lower(row, 2), String.valueOf(row.getString(3)), row.getBoolean(4)));
         int dot = name.indexOf('.');
+        String prefix = dot < 0 ? database.prefix(schema) : name.substring(0, dot + 1);
+        String bareName = name.substring(dot + 1);
         if (database == Database.POSTGRES) {
-            jdbc.query(POSTGRES, add, name);
+            jdbc.query(POSTGRES, add, prefix + bareName);
         } else {
-            String schema = dot < 0 ? null : name.substring(0, dot);
-            jdbc.query(database == Database.H2 ? H2 : MYSQL, add, schema, name.substring(dot + 1));
+            jdbc.query(database == Database.H2 ? H2 : MYSQL, add, dot < 0 ? schema : name.substring(0, dot), bareName);
         }
         var types = new HashMap<String, String>();
         columns.forEach((column, found) -> types.put(column, found.type()));
         Column headers = columns.get("headers");
-        return new OutboxTable(name, database, types, isOwn(database, columns),
+        return new OutboxTable(prefix, bareName, database, types, isOwn(database, columns),
                 headers != null && headers.writable() && headers.type().matches(".*(json|text|char).*"));
     }
 
@@ -67,6 +73,22 @@ record OutboxTable(String name, Database database, Map<String, String> types, bo
         Column id = columns.get("event_id");
         return id != null && id.type().equals("varchar(64)") && id.collation().matches("utf8mb4_(0900|nopad)_bin")
                 && columns.keySet().stream().allMatch(name -> OWN_COLUMNS.contains(name) || name.equals("padding"));
+    }
+
+    String name() {
+        return prefix + bareName;
+    }
+
+    /** It asks the catalog, which on PostgreSQL is too late after a failed statement. */
+    String whyMissing(JdbcTemplate jdbc) {
+        String usual = "`postrider schema print` has the migration, whose directory must be in spring.flyway.locations";
+        ConnectionCallback<String> remedy = it -> InboxSchema.remedy(new Sql(it, database), bareName, usual);
+        return "the table " + name() + " is missing, or this user may not use it; " + jdbc.execute(remedy);
+    }
+
+    /** Returns the first of these columns that the table lacks. A missing table lacks none. */
+    Optional<String> unknown(Set<String> columns) {
+        return columns.stream().filter(column -> !types.isEmpty() && !types.containsKey(column)).findFirst();
     }
 
     /** Returns the column's type in lower case, or an empty string. */

@@ -16,12 +16,12 @@ final class Policy {
     private static final Duration LONGEST_DELAY = Duration.ofDays(36_500);
 
     final boolean holds;
-    private final PostriderProperties properties;
+    private final GroupSettings properties;
     private final LongSupplier nanoTime;
     // The time counts once for each type, or its events could keep a partition's waiting keys at their limit.
     private final ConcurrentLruCache<String, Long> unknownSince;
 
-    Policy(PostriderProperties properties, LongSupplier nanoTime) {
+    Policy(GroupSettings properties, LongSupplier nanoTime) {
         this.properties = properties;
         this.nanoTime = nanoTime;
         holds = properties.onFailure() == OnFailure.HOLD;

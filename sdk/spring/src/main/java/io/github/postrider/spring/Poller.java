@@ -38,7 +38,7 @@ final class Poller {
     private static final Duration LEAVING = Duration.ofSeconds(10);
     private static final int RETRY_SECONDS = 5;
 
-    private final PostriderProperties properties;
+    private final GroupSettings properties;
     private final KafkaSettings kafka;
     private final Inbox inbox;
     private final Backlog backlog;
@@ -59,7 +59,7 @@ final class Poller {
     private volatile String databaseError;
 
     /** Returns at once, and connects in the background. */
-    Poller(PostriderProperties properties, KafkaSettings kafka, Inbox inbox, Rounds rounds, Metrics metrics,
+    Poller(GroupSettings properties, KafkaSettings kafka, Inbox inbox, Rounds rounds, Metrics metrics,
             Latest latest, int concurrency, Function<Backlog, Worker> workerOf) {
         this.properties = properties;
         this.kafka = kafka;

@@ -35,7 +35,7 @@ final class Positions {
 
     private record Round(Map<Track, Rise> running, List<Track> starting, CompletableFuture<Rounds.Result> result) {}
 
-    private final PostriderProperties properties;
+    private final GroupSettings properties;
     private final Intake intake;
     private final Backlog backlog;
     private final Parked parked;
@@ -51,7 +51,7 @@ final class Positions {
     private boolean changed;
     private volatile String databaseError;
 
-    Positions(PostriderProperties properties, Intake intake, Backlog backlog, Parked parked, Logs logs, Rounds rounds,
+    Positions(GroupSettings properties, Intake intake, Backlog backlog, Parked parked, Logs logs, Rounds rounds,
             Gaps gaps) {
         this.properties = properties;
         this.intake = intake;

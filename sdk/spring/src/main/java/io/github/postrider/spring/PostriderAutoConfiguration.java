@@ -29,6 +29,11 @@ public final class PostriderAutoConfiguration {
     }
 
     @Bean
+    static WritingListeners postriderWritingListeners(ConfigurableListableBeanFactory beans) {
+        return new WritingListeners(beans);
+    }
+
+    @Bean
     Json postriderJson(ApplicationContext context) {
         return new Json(context);
     }
@@ -39,23 +44,24 @@ public final class PostriderAutoConfiguration {
     }
 
     @Bean
-    Handlers postriderHandlers(PostriderProperties properties, Json json, ConfigurableListableBeanFactory beans) {
-        return new Handlers(properties, json, beans);
+    Groups postriderGroups(PostriderProperties properties, Json json, ConfigurableListableBeanFactory beans) {
+        return new Groups(properties, json, beans);
     }
 
     @Bean
     @ConditionalOnSingleCandidate(DataSource.class)
-    Outbox postriderOutbox(DataSource dataSource, Json json, Tracing tracing, ObjectProvider<Schema> schema) {
+    Outbox postriderOutbox(DataSource dataSource, Json json, Tracing tracing, ObjectProvider<Schema> schema,
+            PostriderProperties properties) {
         // Depending on the schema would make a cycle of an entity listener, the outbox and JPA's own initialization.
         Runnable createTables = () -> schema.getObject().afterSingletonsInstantiated();
-        return new Outbox(dataSource, json, tracing, createTables, "outbox_events", null);
+        return new Outbox(dataSource, json, tracing, createTables, properties.schema(), "outbox_events", null);
     }
 
     @Bean
     @ConditionalOnSingleCandidate(DataSource.class)
     @DependsOnDatabaseInitialization
     Schema postriderSchema(DataSource dataSource, PostriderProperties properties) {
-        return new Schema(dataSource, properties.initializeSchema());
+        return new Schema(dataSource, properties.initializeSchema(), properties.schema());
     }
 
     /** With this property, Boot may declare only Kafka's transaction manager, under which every write would fail. */
@@ -69,8 +75,7 @@ public final class PostriderAutoConfiguration {
     @Bean
     @ConditionalOnSingleCandidate(DataSource.class)
     @ConditionalOnClass(name = "org.springframework.test.context.TestContext")
-    TestEvents postriderTestEvents(
-            DataSource dataSource, PostriderProperties properties, Handlers handlers, ApplicationContext context) {
-        return new TableEvents(dataSource, properties, handlers, context);
+    TestEvents postriderTestEvents(DataSource dataSource, Groups groups, ApplicationContext context) {
+        return new TableEvents(dataSource, groups, context);
     }
 }

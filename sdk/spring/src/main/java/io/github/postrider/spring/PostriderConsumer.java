@@ -1,8 +1,16 @@
 package io.github.postrider.spring;
 
+import static java.util.stream.Collectors.joining;
+
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.TreeMap;
+import java.util.function.Supplier;
 import javax.sql.DataSource;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -12,7 +20,7 @@ import org.springframework.context.SmartLifecycle;
 import org.springframework.util.Assert;
 
 /**
- * Reads {@code postrider.topics}, and applies each event once through its handler. It starts and stops with the
+ * Reads the topics of each group, and applies each event once through its handler. It starts and stops with the
  * application. A set-up that can never work fails the start, but an outage of Kafka or the database does not.
  */
 public final class PostriderConsumer implements SmartLifecycle {
@@ -39,68 +47,100 @@ public final class PostriderConsumer implements SmartLifecycle {
             + "add spring-kafka on Boot 3, or spring-boot-starter-kafka on Boot 4";
     private static final Logger log = LoggerFactory.getLogger(PostriderConsumer.class);
 
-    private final PostriderProperties properties;
-    private final Handlers handlers;
+    private final Groups groups;
     private final Tracing tracing;
     private final ApplicationContext context;
-    private Metrics metrics;
+    private final Map<String, Metrics> metrics = new HashMap<>();
     private Duration shutdownTimeout;
-    private volatile Poller poller;
+    private volatile Map<String, Poller> pollers = Map.of();
     private volatile String whyNotRunning = "it has not been started";
 
-    PostriderConsumer(PostriderProperties properties, Handlers handlers, Tracing tracing, ApplicationContext context) {
-        this.properties = properties;
-        this.handlers = handlers;
+    PostriderConsumer(Groups groups, Tracing tracing, ApplicationContext context) {
+        this.groups = groups;
         this.tracing = tracing;
         this.context = context;
     }
 
-    /** Returns the state of this replica's consumer, without asking Kafka or the database. */
+    /** Returns the state of this replica's groups together, without asking Kafka or the database. */
     public Status status() {
-        Poller current = poller;
-        return current != null ? current.status() : new Status(false, whyNotRunning, List.of(), List.of());
+        var all = new TreeMap<String, Status>();
+        pollers.forEach((group, poller) -> all.put(group, poller.status()));
+        if (all.size() < 2) {
+            return all.isEmpty() ? notRunning() : all.firstEntry().getValue();
+        }
+        String errors = all.keySet().stream().filter(group -> all.get(group).error() != null)
+                .map(group -> group + ": " + all.get(group).error()).collect(joining("; "));
+        return new Status(all.values().stream().allMatch(Status::running), errors.isEmpty() ? null : errors,
+                all.values().stream().flatMap(it -> it.waiting().stream()).toList(),
+                all.values().stream().flatMap(it -> it.deleted().stream()).toList());
+    }
+
+    /** Returns the state of one group. */
+    public Status status(String group) {
+        Assert.isTrue(groups.find(group).isPresent(), () -> "the application has no group " + group);
+        Poller poller = pollers.get(group);
+        return poller != null ? poller.status() : notRunning();
+    }
+
+    private Status notRunning() {
+        return new Status(false, whyNotRunning, List.of(), List.of());
     }
 
     @Override
     public synchronized void start() {
-        if (poller != null) {
+        if (isRunning()) {
             return;
         }
-        if (properties.group() == null && handlers.types().isEmpty()) {
+        if (groups.inUse().isEmpty()) {
             whyNotRunning = "postrider.group is not set";
             return;
         }
         DataSource dataSource = context.getBeanProvider(DataSource.class).getIfUnique();
         Assert.state(dataSource != null, "the inbox needs a DataSource; declare one, or mark one as @Primary");
         // A test would otherwise take the events of the group that the developer's running service is in.
-        if (isH2(dataSource)) {
+        if (isH2AfterChecks(dataSource)) {
             whyNotRunning = "the database is H2, which is only for tests";
             log.info("the consumer does not start, because {}; TestEvents delivers to the handlers", whyNotRunning);
             return;
         }
-        Assert.state(properties.group() != null,
-                () -> handlers.types() + " have handlers but no consumer; set postrider.group and postrider.topics");
-        Assert.state(Libraries.KAFKA, "postrider.group is set, but " + NO_KAFKA);
-        OtherListeners.requireApart(context, properties);
-        int concurrency = listenerProperty("concurrency", Integer.class, 1);
-        Assert.state(concurrency > 0, "spring.kafka.listener.concurrency must be at least 1");
-        var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers,
-                context.getBeanProvider(Outbox.class).stream().toList());
-        var kafka = KafkaSettings.of(context, properties);
-        handlers.useKeys(properties.keyFile());
         shutdownTimeout = Binder.get(context.getEnvironment())
                 .bind("spring.lifecycle.timeout-per-shutdown-phase", Duration.class).orElse(Duration.ofSeconds(30));
-        if (metrics == null) {
-            metrics = Libraries.MICROMETER ? MicrometerMetrics.of(context, properties.group()) : new Metrics();
-        }
-        poller = new Poller(properties, kafka, inbox, new Rounds(dataSource, properties), metrics,
-                new Latest(context.getStartupDate()), concurrency,
-                backlog -> new Worker(properties, backlog, inbox, tracing, metrics, context));
+        // No group may begin before all are checked, because Spring does not stop what has failed to start.
+        var checked = new LinkedHashMap<String, Supplier<Poller>>();
+        groups.inUse().forEach(handlers -> checked.put(handlers.settings.group(), check(handlers, dataSource)));
+        var started = new HashMap<String, Poller>();
+        checked.forEach((group, start) -> started.put(group, start.get()));
+        pollers = started;
     }
 
-    /** It throws for an unsupported database. One that is down is not H2. */
-    private static boolean isH2(DataSource dataSource) {
+    private Supplier<Poller> check(Handlers handlers, DataSource dataSource) {
+        GroupSettings settings = handlers.settings;
+        Assert.state(settings.group() != null, () -> handlers.types() + " have handlers but no consumer; "
+                + "set postrider.group and postrider.topics, or name a group in their @PostriderHandler");
+        Assert.state(settings.isTopLevel() || !handlers.types().isEmpty(), () -> "the group " + settings.group()
+                + " has no handler; name it in a @PostriderHandler, or remove " + settings.prefix() + "*");
+        Assert.state(Libraries.KAFKA, "postrider.group is set, but " + NO_KAFKA);
+        OtherListeners.requireApart(context, settings);
+        int concurrency = Objects.requireNonNullElseGet(settings.concurrency(),
+                () -> listenerProperty("concurrency", Integer.class, 1));
+        Assert.state(concurrency > 0, "spring.kafka.listener.concurrency must be at least 1");
+        var inbox = new Inbox(settings, dataSource, TransactionManagers.of(dataSource, context), handlers,
+                context.getBeanProvider(Outbox.class).stream().toList());
+        var kafka = KafkaSettings.of(context, settings);
+        handlers.useKeys(settings.keyFile());
+        Metrics own = metrics.computeIfAbsent(settings.group(),
+                group -> Libraries.MICROMETER ? MicrometerMetrics.of(context, group) : new Metrics());
+        return () -> new Poller(settings, kafka, inbox, new Rounds(dataSource, settings), own,
+                new Latest(context.getStartupDate()), concurrency,
+                backlog -> new Worker(settings, backlog, inbox, tracing, own, context));
+    }
+
+    /** It throws for an unsupported database or isolation level. A database that is down is not H2. */
+    private boolean isH2AfterChecks(DataSource dataSource) {
         try (var connection = dataSource.getConnection()) {
+            for (Handlers handlers : groups.inUse()) {
+                handlers.requireIsolation(connection);
+            }
             return Database.of(connection) == Database.H2;
         } catch (SQLException e) {
             // A driver's message can quote the URL with its password.
@@ -115,21 +155,34 @@ public final class PostriderConsumer implements SmartLifecycle {
      */
     @Override
     public synchronized void stop() {
+        // The groups stop side by side, so that each has the whole time.
+        List<Thread> stopping = pollers.values().stream()
+                .map(poller -> Poller.daemon("postrider-stop", () -> stopNow(poller))).toList();
+        stopping.forEach(Thread::start);
         try {
-            if (poller != null) {
-                poller.stop(shutdownTimeout);
+            for (Thread thread : stopping) {
+                thread.join();
             }
         } catch (InterruptedException e) {
+            stopping.forEach(Thread::interrupt);
             Thread.currentThread().interrupt();
         } finally {
             whyNotRunning = "it has stopped";
-            poller = null;
+            pollers = Map.of();
+        }
+    }
+
+    private void stopNow(Poller poller) {
+        try {
+            poller.stop(shutdownTimeout);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
         }
     }
 
     @Override
     public boolean isRunning() {
-        return poller != null;
+        return !pollers.isEmpty();
     }
 
     @Override

@@ -11,14 +11,13 @@ import org.springframework.context.annotation.Import;
  * the service's other listeners, or leave out its own.
  */
 @AutoConfiguration(after = PostriderAutoConfiguration.class)
-@ConditionalOnBean(Handlers.class)
+@ConditionalOnBean(Groups.class)
 @Import(HealthComponent.class)
 public final class PostriderConsumerAutoConfiguration {
     PostriderConsumerAutoConfiguration() {}
 
     @Bean
-    PostriderConsumer postriderConsumer(
-            PostriderProperties properties, Handlers handlers, Tracing tracing, ApplicationContext context) {
-        return new PostriderConsumer(properties, handlers, tracing, context);
+    PostriderConsumer postriderConsumer(Groups groups, Tracing tracing, ApplicationContext context) {
+        return new PostriderConsumer(groups, tracing, context);
     }
 }

@@ -25,4 +25,7 @@ import java.lang.annotation.Target;
 public @interface PostriderHandler {
     /** The event type. */
     String value();
+
+    /** The consumer group, as named under {@code postrider.consumers}. The default is {@code postrider.group}. */
+    String group() default "";
 }

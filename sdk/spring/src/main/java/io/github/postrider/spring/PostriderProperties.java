@@ -3,11 +3,15 @@ package io.github.postrider.spring;
 import static java.time.temporal.ChronoUnit.SECONDS;
 
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.boot.convert.DurationUnit;
 import org.springframework.util.Assert;
+import org.springframework.util.StringUtils;
 
 /**
  * The starter's settings. A service that only writes events needs none.
@@ -21,7 +25,10 @@ import org.springframework.util.Assert;
  * @param unknownTypeFor how long a type without a handler waits for a deploy, once for each type and process
  * @param continueOnLoss whether to keep no positions in the database, and go on when Kafka has deleted unread records
  * @param start where the group begins in a topic that it has never read. The default is earliest.
+ * @param concurrency how many partitions are handled at once. The default is spring.kafka.listener.concurrency, or 1.
  * @param keyFile the relay's protect.encryption_key_file, with which encrypted fields are decrypted
+ * @param consumers further consumer groups, by name
+ * @param schema the schema of the outbox and inbox tables, if it is not the connection's default
  * @param initializeSchema when to create the outbox and inbox tables at the start; "embedded" means on H2
  */
 @ConfigurationProperties(prefix = "postrider", ignoreUnknownFields = false)
@@ -35,7 +42,10 @@ record PostriderProperties(
         @DefaultValue("15m") @DurationUnit(SECONDS) Duration unknownTypeFor,
         boolean continueOnLoss,
         Start start,
+        Integer concurrency,
         String keyFile,
+        @DefaultValue Map<String, Further> consumers,
+        String schema,
         @DefaultValue("embedded") InitializeSchema initializeSchema) {
 
     enum OnFailure { DEAD_LETTER, SKIP, HOLD }
@@ -44,25 +54,48 @@ record PostriderProperties(
 
     enum InitializeSchema { EMBEDDED, ALWAYS, NEVER }
 
+    /** What is null comes from the top level. The settings that can pass over events never do. */
+    record Further(
+            @DefaultValue Set<String> topics,
+            Boolean createTopics,
+            @DefaultValue Set<String> ignoredTypes,
+            @DefaultValue("dead-letter") OnFailure onFailure,
+            @DurationUnit(SECONDS) Duration retryFor,
+            @DurationUnit(SECONDS) Duration unknownTypeFor,
+            boolean continueOnLoss,
+            Start start,
+            Integer concurrency,
+            String keyFile) {}
+
     PostriderProperties {
         Assert.isTrue((group == null) == topics.isEmpty(), "set both postrider.group and postrider.topics, or neither");
-        Assert.isTrue(group == null || group.matches("[\\w.-]{1,242}"),
-                "postrider.group is part of two topic names; use up to 242 letters, digits, '.', '_' and '-'");
-        for (String topic : topics) {
-            Assert.isTrue(Fields.TOPIC_NAME.matcher(topic).matches(), () -> "postrider.topics has '" + topic
-                    + "', which is not a topic's name; list names, and not patterns, with commas between them");
-        }
-        Assert.isTrue(ignoredTypes.stream().noneMatch(type -> type.length() > 1 && type.contains("*")),
-                "postrider.ignored-types takes no patterns; list names, or use * alone for all that have no handler");
-        Assert.isTrue(!retryFor.isNegative() && !unknownTypeFor.isNegative(),
-                "postrider.retry-for and postrider.unknown-type-for cannot be negative");
+        Assert.isTrue(group == null || !consumers.containsKey(group),
+                "postrider.group is also in postrider.consumers; keep its settings in one place");
+        var isSet = !ignoredTypes.isEmpty() || onFailure != OnFailure.DEAD_LETTER || continueOnLoss || start != null;
+        Assert.isTrue(group != null || consumers.isEmpty() || !isSet,
+                "ignored-types, on-failure, continue-on-loss and start apply to one group each; "
+                        + "move them from postrider to postrider.consumers.<group>");
+        schema = StringUtils.hasText(schema) ? schema.strip() : null;
     }
 
-    String deadTopic() {
-        return group + ".dead";
+    /** Returns the top level's settings first, even if they name no group. */
+    List<GroupSettings> groups() {
+        var inbox = new InboxSchema(schema);
+        var all = new ArrayList<GroupSettings>();
+        all.add(new GroupSettings(GroupSettings.TOP_LEVEL, group, topics, createTopics, ignoredTypes, onFailure,
+                retryFor, unknownTypeFor, continueOnLoss, start, concurrency, keyFile, inbox));
+        consumers.forEach((name, own) -> {
+            String prefix = "postrider.consumers." + name + ".";
+            Assert.isTrue(!own.topics().isEmpty(), "set " + prefix + "topics");
+            all.add(new GroupSettings(prefix, name, own.topics(), or(own.createTopics(), createTopics),
+                    own.ignoredTypes(), own.onFailure(), or(own.retryFor(), retryFor),
+                    or(own.unknownTypeFor(), unknownTypeFor), own.continueOnLoss(), own.start(),
+                    or(own.concurrency(), concurrency), or(own.keyFile(), keyFile), inbox));
+        });
+        return all;
     }
 
-    String replayTopic() {
-        return group + ".replay";
+    private static <T> T or(T own, T shared) {
+        return own != null ? own : shared;
     }
 }

@@ -29,11 +29,11 @@ final class Rounds implements AutoCloseable {
     private static final int NETWORK_MILLIS = 15_000;
 
     private final DataSource dataSource;
-    private final PostriderProperties properties;
+    private final GroupSettings properties;
     private final ExecutorService thread =
             Executors.newSingleThreadExecutor(work -> Poller.daemon("postrider-positions", work));
 
-    Rounds(DataSource dataSource, PostriderProperties properties) {
+    Rounds(DataSource dataSource, GroupSettings properties) {
         this.dataSource = dataSource;
         this.properties = properties;
     }
@@ -109,7 +109,7 @@ final class Rounds implements AutoCloseable {
 
     /** Not every pool resets a connection that comes back. */
     @SuppressWarnings("try")
-    private static <T> T inAutoCommit(Connection connection, Sql.Work<T> work) throws SQLException {
+    private <T> T inAutoCommit(Connection connection, Sql.Work<T> work) throws SQLException {
         int timeout = limitWaits(connection, NETWORK_MILLIS);
         boolean autoCommit = connection.getAutoCommit();
         try (Sql.Undo undo = () -> {
@@ -117,7 +117,7 @@ final class Rounds implements AutoCloseable {
             limitWaits(connection, timeout);
         }) {
             connection.setAutoCommit(true);
-            return work.run(new Sql(connection, Database.of(connection), STATEMENT_SECONDS));
+            return work.run(properties.schema().on(connection, Database.of(connection), STATEMENT_SECONDS));
         }
     }
 

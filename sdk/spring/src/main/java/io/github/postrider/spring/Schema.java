@@ -8,6 +8,8 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.Locale;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import javax.sql.DataSource;
 import org.slf4j.LoggerFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
@@ -20,11 +22,13 @@ import org.springframework.util.Assert;
  * Creates the tables from the files that {@code postrider schema apply} runs. It waits until all other beans exist,
  * because Flyway refuses to begin its history in a schema that already has tables.
  */
-record Schema(DataSource dataSource, InitializeSchema when) implements SmartInitializingSingleton {
+record Schema(DataSource dataSource, InitializeSchema when, String schema) implements SmartInitializingSingleton {
     private record Part(String file, List<String> tables) {}
 
     // This is the lock of `postrider schema apply`. IF NOT EXISTS can fail when replicas start together.
     private static final String POSTGRES_LOCK = "SELECT pg_advisory_xact_lock(" + 0x706f73747269L + ")";
+    private static final Pattern TABLE = Pattern.compile(
+            "\\b(outbox_(events|cursor|audit)|inbox_(events|horizon|parked|watermarks)|postrider_schema)\\b");
 
     @Override
     public void afterSingletonsInstantiated() {
@@ -43,7 +47,7 @@ record Schema(DataSource dataSource, InitializeSchema when) implements SmartInit
         }
     }
 
-    private static void create(Connection connection) throws SQLException, IOException {
+    private void create(Connection connection) throws SQLException, IOException {
         Database database = Database.of(connection);
         var jdbc = new JdbcTemplate(new SingleConnectionDataSource(connection, true));
         boolean autoCommit = connection.getAutoCommit();
@@ -53,13 +57,20 @@ record Schema(DataSource dataSource, InitializeSchema when) implements SmartInit
                 jdbc.execute(POSTGRES_LOCK);
             }
             // The file would take any table of this name for its own, and record it as up to date.
-            OutboxTable outbox = OutboxTable.describe(jdbc, database, "outbox_events");
+            OutboxTable outbox = describe(jdbc, database, "outbox_events");
             Assert.state(outbox.types().isEmpty() || outbox.own() || database == Database.H2,
                     "the table outbox_events is not Postrider's; to keep it, remove postrider.initialize-schema");
+            String prefix = database.prefix(schema);
+            // Even with IF NOT EXISTS, the statement needs the privilege.
+            if (schema != null && new Sql(connection, database).texts("SELECT 1 FROM information_schema.schemata "
+                    + "WHERE schema_name = ?", schema).isEmpty()) {
+                jdbc.execute("CREATE SCHEMA IF NOT EXISTS " + prefix.substring(0, prefix.length() - 1));
+            }
             for (Part part : parts(database)) {
                 // Even a statement that finds its index would wait for the writers, and needs the owner's privileges.
-                if (part.tables().stream().anyMatch(it -> OutboxTable.describe(jdbc, database, it).types().isEmpty())) {
-                    statements(part.file()).forEach(jdbc::execute);
+                if (part.tables().stream().anyMatch(it -> describe(jdbc, database, it).types().isEmpty())) {
+                    statements(part.file()).forEach(sql -> jdbc.execute(
+                            TABLE.matcher(sql).replaceAll(Matcher.quoteReplacement(prefix) + "$0")));
                 }
             }
             connection.commit();
@@ -67,6 +78,10 @@ record Schema(DataSource dataSource, InitializeSchema when) implements SmartInit
             connection.rollback();
             connection.setAutoCommit(autoCommit);
         }
+    }
+
+    private OutboxTable describe(JdbcTemplate jdbc, Database database, String table) {
+        return OutboxTable.describe(jdbc, database, schema, table);
     }
 
     private static List<Part> parts(Database database) {

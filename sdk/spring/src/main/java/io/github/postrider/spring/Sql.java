@@ -6,8 +6,12 @@ import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Runs the consumer's own statements on a transaction's connection, without the service's JdbcTemplate settings. */
-record Sql(Connection connection, Database database, int timeoutSeconds) {
+/**
+ * Runs the consumer's own statements on a transaction's connection, without the service's JdbcTemplate settings.
+ *
+ * @param prefix the schema, which it puts before the names of the inbox's tables
+ */
+record Sql(Connection connection, Database database, int timeoutSeconds, String prefix) {
     interface Work<T> {
         T run(Sql sql) throws SQLException;
     }
@@ -24,7 +28,7 @@ record Sql(Connection connection, Database database, int timeoutSeconds) {
     }
 
     Sql(Connection connection, Database database) {
-        this(connection, database, 0);
+        this(connection, database, 0, "");
     }
 
     /**
@@ -67,7 +71,7 @@ record Sql(Connection connection, Database database, int timeoutSeconds) {
     }
 
     PreparedStatement prepare(String statement, Object... parameters) throws SQLException {
-        var prepared = connection.prepareStatement(statement);
+        var prepared = connection.prepareStatement(statement.replace(" inbox_", " " + prefix + "inbox_"));
         if (timeoutSeconds > 0) {
             prepared.setQueryTimeout(timeoutSeconds);
         }

@@ -25,8 +25,8 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
     boolean apply(Row row) {
         var delivery = new Delivery(recordOf(row), null);
         // A consumer that holds looks for no parked keys, of which a test has none.
-        var properties = new PostriderProperties(group, Set.of("test"), false, Set.of(), OnFailure.HOLD,
-                Duration.ZERO, Duration.ZERO, false, null, null, null);
+        var properties = new GroupSettings(handlers.settings.prefix(), group, Set.of("test"), false, Set.of(),
+                OnFailure.HOLD, Duration.ZERO, Duration.ZERO, false, null, null, null, handlers.settings.schema());
         var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers, List.of());
         try {
             return context.getBean(Tracing.class).continuing(delivery, group, () ->
@@ -45,6 +45,9 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
         // An earlier exception that the test expected may have marked its transaction, and JPA cannot undo that.
         boolean wasMarked = transaction.isRollbackOnly();
         try {
+            var sql = new Sql(transaction.connection(), transaction.database());
+            List<String> settings = sql.database() != Database.POSTGRES ? null
+                    : sql.texts("SELECT current_setting(name) FROM unnest(ARRAY['search_path', 'role']) AS name");
             Savepoint savepoint = transaction.connection().setSavepoint();
             try {
                 if (inbox.claim(transaction, delivery, Standing.FREE) != Outcome.APPLIED) {
@@ -56,6 +59,10 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
                     Inbox.requireUnmarked(transaction);
                 }
                 inbox.prove(transaction, delivery);
+                if (settings != null) { // A handler's SET LOCAL would last until the end of the test.
+                    sql.texts("SELECT set_config('search_path', ?, true), set_config('role', ?, true)",
+                            settings.toArray());
+                }
                 return true;
             } catch (Exception | Error e) {
                 transaction.connection().rollback(savepoint);

@@ -45,7 +45,7 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
         static final Replication DEFAULT = new Replication(Optional.empty(), Map.of());
     }
 
-    void createMissing(PostriderProperties properties) throws ExecutionException, InterruptedException {
+    void createMissing(GroupSettings properties) throws ExecutionException, InterruptedException {
         // Replaying requires both topics to have the same number of partitions.
         int count = ensureOwn(properties.deadTopic(), partitions(properties.replayTopic()), List.of(KEPT, Map.of()));
         ensureOwn(properties.replayTopic(), Optional.of(count), List.of(Map.of()));
@@ -53,13 +53,14 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
             if (properties.createTopics()) {
                 ensure(List.of(new NewTopic(topic, Optional.empty(), Optional.empty())));
             } else if (partitions(topic).isEmpty()) {
-                log.warn("the topic {} does not exist, so the consumer waits for it; check postrider.topics", topic);
+                log.warn("the topic {} does not exist, so the consumer waits for it; check {}topics",
+                        topic, properties.prefix());
             }
         }
     }
 
     /** Returns null if Kafka does not tell within a few seconds. */
-    ReplayWatch.Progress replayProgress(PostriderProperties properties) {
+    ReplayWatch.Progress replayProgress(GroupSettings properties) {
         String name = properties.replayTopic();
         try {
             var described = admin.describeTopics(List.of(name)).allTopicNames().get(1, TimeUnit.SECONDS).get(name);

@@ -12,6 +12,7 @@ import org.springframework.transaction.ConfigurableTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 
@@ -19,6 +20,14 @@ import org.springframework.transaction.support.TransactionSynchronizationUtils;
 final class TransactionManagers implements BeanPostProcessor, PriorityOrdered {
     private record Listener(ConfigurableTransactionManager manager, DataSource dataSource)
             implements TransactionExecutionListener {
+        /** What was held back before a savepoint must not be sent after it, where a rollback would undo it. */
+        @Override
+        public void beforeBegin(TransactionExecution execution) {
+            if (execution.isNested()) {
+                DatabaseTransaction.find(dataSource).ifPresent(DatabaseTransaction::flushOutsideCallbacks);
+            }
+        }
+
         @Override
         public void afterBegin(TransactionExecution execution, Throwable failure) {
             if (failure == null && execution instanceof TransactionStatus status && !status.hasSavepoint()) {
@@ -67,13 +76,19 @@ final class TransactionManagers implements BeanPostProcessor, PriorityOrdered {
                         + "its own out if spring.kafka.producer.transaction-id-prefix is set"));
     }
 
+    /** Reports whether a manager would take part in the inbox's transaction. JDBC's does not in JPA's. */
+    static boolean joins(TransactionManager manager, DataSource dataSource, BeanFactory beans) {
+        PlatformTransactionManager inbox = of(dataSource, beans);
+        return manager == inbox || manager.getClass() == inbox.getClass() && manages(manager, dataSource);
+    }
+
     /** Returns the key under which a manager binds this DataSource's connection to the thread. */
     static Object keyOf(DataSource dataSource) {
         return TransactionSynchronizationUtils.unwrapResourceIfNecessary(
                 dataSource instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : dataSource);
     }
 
-    private static boolean manages(PlatformTransactionManager manager, DataSource dataSource) {
+    private static boolean manages(TransactionManager manager, DataSource dataSource) {
         DataSource own = dataSourceOf(manager);
         return own != null && keyOf(own) == keyOf(dataSource);
     }

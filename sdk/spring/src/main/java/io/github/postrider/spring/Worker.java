@@ -12,7 +12,7 @@ import org.slf4j.spi.LoggingEventBuilder;
 import org.springframework.context.ApplicationEventPublisher;
 
 /** Takes records from the backlog, runs one step of each, and reports its outcome. Several threads run one instance. */
-record Worker(PostriderProperties properties, Backlog backlog, Inbox inbox, Tracing tracing, Metrics metrics,
+record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Tracing tracing, Metrics metrics,
         ApplicationEventPublisher events) implements Runnable {
     private static final Logger log = LoggerFactory.getLogger(Worker.class);
     private static final Failure OWN_FAULT = new Failure(Kind.UNAVAILABLE, "its failure could not be handled");
@@ -79,7 +79,8 @@ record Worker(PostriderProperties properties, Backlog backlog, Inbox inbox, Trac
                 .log("{} is a dead letter in {} ({})", delivery, properties.deadTopic(), failure.kind.deadLetterClass);
         Throwable error = Objects.requireNonNullElse(failure.getCause(), failure);
         try {
-            events.publishEvent(new DeadLetterEvent(delivery.id, delivery.type, delivery.record, error));
+            events.publishEvent(
+                    new DeadLetterEvent(delivery.id, delivery.type, delivery.record, error, properties.group()));
         } catch (RuntimeException | Error e) {
             about(delivery, Level.ERROR, e.getClass().getName())
                     .log("a listener for the dead letter of {} failed with {}", delivery, e.getClass().getName());

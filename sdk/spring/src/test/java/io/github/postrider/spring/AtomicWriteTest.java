@@ -15,9 +15,12 @@ import java.util.List;
 import java.util.Map;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
+import org.apache.ibatis.session.ExecutorType;
+import org.apache.ibatis.session.SqlSessionFactory;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.mybatis.spring.SqlSessionTemplate;
 import org.springframework.core.Ordered;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
@@ -27,6 +30,7 @@ import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
+import shop.AccountMapper;
 import shop.Listeners.AfterCommit;
 import shop.Listeners.AfterRollback;
 import shop.Listeners.BeforeCommit;
@@ -88,7 +92,7 @@ class AtomicWriteTest {
                 refusals.add(catchThrowable(() -> inAnotherDatabase(() -> write("Elsewhere"))));
             }));
         }
-        assertThat(refusals).hasSize(6).allSatisfy(refusal -> assertRefused(refusal, "BEFORE_COMMIT"));
+        assertThat(refusals).hasSize(6).allSatisfy(refusal -> assertRefused(refusal, "plain @EventListener"));
         assertThat(service.eventTypes()).isEmpty();
     }
 
@@ -167,6 +171,29 @@ class AtomicWriteTest {
             write("Last");
         });
         assertThat(service.eventTypes()).containsExactly("Released", "Last");
+    }
+
+    @ParameterizedTest
+    @MethodSource("io.github.postrider.spring.Servers#databases")
+    void batchedStatementsStayOnTheirSideOfASavepoint(Database database) {
+        service = Service.shared(database);
+        var sessions = service.bean(SqlSessionFactory.class);
+        if (!sessions.getConfiguration().hasMapper(AccountMapper.class)) {
+            sessions.getConfiguration().addMapper(AccountMapper.class);
+        }
+        var mapper = new SqlSessionTemplate(sessions, ExecutorType.BATCH).getMapper(AccountMapper.class);
+        service.inTransaction(() -> {
+            List.of("inner", "outer").forEach(service::openAccount);
+            mapper.setState("outer", "frozen");
+            catchThrowable(() -> service.inTransaction(PROPAGATION_NESTED, () -> {
+                write("Undone");
+                mapper.setState("inner", "frozen");
+                throw new ArithmeticException();
+            }));
+            write("Kept");
+        });
+        assertThat(service.committed("SELECT id FROM accounts WHERE state = 'frozen'")).containsExactly("outer");
+        assertThat(service.eventTypes()).containsExactly("Kept");
     }
 
     @Test

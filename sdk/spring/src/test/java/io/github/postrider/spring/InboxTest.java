@@ -370,8 +370,8 @@ class InboxTest {
     private void use(Outbox outbox) {
         DataSource dataSource = service.bean(DataSource.class);
         var manager = TransactionManagers.of(dataSource, service.context());
-        inbox = new Inbox(Service.properties(OnFailure.DEAD_LETTER), dataSource, manager, service.bean(Handlers.class),
-                List.of(outbox));
+        inbox = new Inbox(Service.properties(OnFailure.DEAD_LETTER), dataSource, manager,
+                service.bean(Groups.class).topLevel(), List.of(outbox));
     }
 
     private boolean applies(Delivery delivery) {

@@ -147,7 +147,7 @@ class PayloadCasesTest {
     @ParameterizedTest
     @MethodSource("cases")
     void followsTheSharedCase(Map<String, Object> given) throws Exception {
-        context.getBean(Handlers.class).useKeys(given.containsKey("keys") ? KEYS : null);
+        context.getBean(Groups.class).topLevel().useKeys(given.containsKey("keys") ? KEYS : null);
         var headers = (Map<?, ?>) given.getOrDefault("headers", Map.of("event_id", "e1", "event_type", "T"));
         Delivery delivery = identified((String) given.get("value"), headers);
         assertThat(List.of(delivery.id, delivery.type)).containsExactly((String) given.getOrDefault("id", "e1"), "T");
@@ -165,7 +165,7 @@ class PayloadCasesTest {
         assertThat(handle("aliased", of("{'last_name':'L','x':1}"))).isEqualTo(new Aliased("L"));
         assertThat(handle("delegated", of("{'first_name':'A'}"))).isEqualTo(new Delegated("A"));
         assertThat(handle("defaults", of("{'x':1}"))).hasFieldOrPropertyWithValue("currency", "EUR");
-        context.getBean(Handlers.class).useKeys(null);
+        context.getBean(Groups.class).topLevel().useKeys(null);
         String escapes = "\\n".repeat(500_000);
         assertThat(handle("flat", of("{'card':{'$encrypted':'x'},'note':'" + escapes + "'}"))).isInstanceOf(Flat.class);
         assertThat(handle("patch", of("{'isAge':true}"))).hasFieldOrPropertyWithValue("age", null);
@@ -177,7 +177,7 @@ class PayloadCasesTest {
 
     @Test
     void refusesWhatWouldLeaveAFieldEmpty() {
-        context.getBean(Handlers.class).useKeys(null);
+        context.getBean(Groups.class).topLevel().useKeys(null);
         assertThat(reason("hidden", of("{'sku':'TEA'}"))).contains("none of the fields of Hidden");
         assertThat(reason("payment", of("{'kind':'card','net_amount':1}"))).contains("payload.netAmount");
         assertThat(reason("payment", of("{'kind':'card','details':{'$encrypted':'x'}}"))).contains("is encrypted");
@@ -191,7 +191,7 @@ class PayloadCasesTest {
 
     @Test
     void aViolatedConstraintQuotesNoDecryptedValue() throws Exception {
-        context.getBean(Handlers.class).useKeys(KEYS);
+        context.getBean(Groups.class).topLevel().useKeys(KEYS);
         var encrypted = cases().filter(it -> it.getName().equals("a decrypted value of the wrong type")).findFirst();
         String value = ((String) encrypted.orElseThrow().getPayload().get("value")).replace("age", "id");
         assertThat(handle("item", of(value))).isEqualTo(new Item("hush"));
@@ -202,7 +202,7 @@ class PayloadCasesTest {
 
     @Test
     void aMangledValueIsHandledOrUndecodable() throws Exception {
-        context.getBean(Handlers.class).useKeys(KEYS);
+        context.getBean(Groups.class).topLevel().useKeys(KEYS);
         var random = new Random(1);
         for (var each : cases().map(Named::getPayload).filter(it -> it.get("value") != null).toList()) {
             for (int i = 0; i < 30; i++) {
@@ -222,7 +222,7 @@ class PayloadCasesTest {
 
     @Test
     void readsAKeyFileAsItWasSavedAndRefusesOthers(@TempDir Path directory) throws Exception {
-        var handlers = context.getBean(Handlers.class);
+        var handlers = context.getBean(Groups.class).topLevel();
         String keys = Files.readString(Path.of(KEYS));
         Path file = directory.resolve("my keys.json");
         handlers.useKeys(Files.writeString(file, "\ufeff" + keys.replace("\n", "\r\n")).toString());
@@ -259,7 +259,7 @@ class PayloadCasesTest {
         var record = new ConsumerRecord<byte[], byte[]>("events", 0, 0, null, bytes);
         headers.forEach((name, text) -> record.headers().add((String) name, ((String) text).getBytes(UTF_8)));
         var delivery = new Delivery(record, "g.replay");
-        context.getBean(Handlers.class).identify(delivery);
+        context.getBean(Groups.class).topLevel().identify(delivery);
         return delivery;
     }
 
@@ -267,7 +267,7 @@ class PayloadCasesTest {
         var received = context.getBean(Received.class);
         received.payload = "nothing";
         delivery.type = type;
-        context.getBean(Handlers.class).handle(delivery);
+        context.getBean(Groups.class).topLevel().handle(delivery);
         return received.payload;
     }
 

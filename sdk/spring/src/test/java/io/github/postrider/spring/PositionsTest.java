@@ -249,8 +249,8 @@ class PositionsTest extends OnKafka {
         await(() -> committed(0) == 2);
         consumer.stop();
         send(0, "unhandled");
-        var properties = service.bean(PostriderProperties.class);
-        var kafka = KafkaSettings.of(service.context(), service.bean(PostriderProperties.class));
+        var properties = service.bean(Groups.class).topLevel().settings;
+        var kafka = KafkaSettings.of(service.context(), properties);
         var refused = new AtomicInteger();
         Consumer<byte[], byte[]> client = refusing(new KafkaConsumer<>(kafka.consumer()), limit, refused);
         var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);

@@ -3,6 +3,7 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
+import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.sql.Timestamp;
 import java.time.Instant;
@@ -15,6 +16,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.TimeZone;
 import javax.sql.DataSource;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
@@ -93,6 +96,17 @@ class ScheduleTest {
                     .containsExactly("2037-03-29 02:30:00");
         } finally {
             TimeZone.setDefault(zone);
+        }
+    }
+
+    @Test
+    @Tag("wide")
+    void connectorJKeepsTheFractionOnMariaDb() throws SQLException {
+        try (var mariadb = Servers.create(Database.MARIADB);
+                var connection = DriverManager.getConnection(mariadb.jdbcUrl().replace(":mariadb:", ":mysql:"))) {
+            Object due = Database.of(connection).inUtc(NOON.plusMillis(900));
+            assertThat(new Sql(connection, Database.MARIADB).texts("SELECT CONCAT(CAST(? AS DATETIME(6)), '')", due))
+                    .containsExactly("2037-06-01 12:00:00.900000");
         }
     }
 

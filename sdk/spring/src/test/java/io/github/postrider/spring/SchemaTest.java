@@ -75,12 +75,12 @@ class SchemaTest {
             assertThat(h2.queryForList(query, String.class)).isEmpty();
             create(h2, InitializeSchema.EMBEDDED);
             assertThat(h2.queryForList(query, String.class)).containsExactlyInAnyOrderElementsOf(columns);
-            assertThat(OutboxTable.describe(h2, Database.H2, "outbox_events").own()).isTrue();
+            assertThat(OutboxTable.describe(h2, Database.H2, null, "outbox_events").own()).isTrue();
         }
     }
 
     private static void create(JdbcTemplate jdbc, InitializeSchema when) {
-        new Schema(jdbc.getDataSource(), when).afterSingletonsInstantiated();
+        new Schema(jdbc.getDataSource(), when, null).afterSingletonsInstantiated();
     }
 
     private static List<String> catalog(Scratch database) {

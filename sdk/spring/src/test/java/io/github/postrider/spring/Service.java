@@ -101,9 +101,13 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
         return builder.properties(properties.toArray(String[]::new)).run();
     }
 
-    static PostriderProperties properties(OnFailure onFailure) {
-        return new PostriderProperties("group", Set.of("events"), false, Set.of(), onFailure,
-                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null, null, null);
+    static GroupSettings properties(OnFailure onFailure) {
+        return properties("group", onFailure);
+    }
+
+    static GroupSettings properties(String group, OnFailure onFailure) {
+        return new GroupSettings("postrider.", group, Set.of("events"), false, Set.of(), onFailure,
+                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null, null, null, new InboxSchema(null));
     }
 
     static Delivery delivery(String id, String type, String payload) {

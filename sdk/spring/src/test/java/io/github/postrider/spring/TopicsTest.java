@@ -4,12 +4,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import java.lang.reflect.Proxy;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.stream.Stream;
 import org.apache.kafka.clients.admin.Admin;
@@ -61,8 +59,7 @@ class TopicsTest {
     }
 
     private void create(ApiException refusal) throws Exception {
-        var properties = new PostriderProperties(Servers.uniqueName(), Set.of("unused"), false, Set.of(), null,
-                Duration.ZERO, Duration.ZERO, false, null, null, null);
+        var properties = Service.properties(Servers.uniqueName(), null);
         try (Admin real = Admin.create(Map.of("bootstrap.servers", Servers.variable("POSTRIDER_TEST_KAFKA")))) {
             var hosted = (Admin) Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {Admin.class},
                     (proxy, method, arguments) -> {

@@ -1,5 +1,6 @@
 package io.github.postrider.spring.test;
 
+import java.time.Instant;
 import java.util.List;
 import java.util.Map;
 
@@ -24,7 +25,7 @@ public interface TestEvents {
     <T> List<T> written(String type, Class<T> payloadType);
 
     /**
-     * Passes the written events through the inbox to their handlers, and returns how many it has applied.
+     * Passes the written events through the inbox to the handlers of each group, and returns how many it has applied.
      *
      * <p>It also delivers the events that those handlers write. It skips any that have no handler, are not due, or have
      * been applied. In a {@code @Transactional} test each event gets a savepoint, and nothing is committed. Otherwise
@@ -32,6 +33,12 @@ public interface TestEvents {
      */
     int deliver();
 
-    /** Delivers under another name than {@code postrider.group}, for which no event has been applied yet. */
+    /** Delivers to one group. Any other name gets the handlers of {@code postrider.group}, and an empty inbox. */
     int deliver(String group);
+
+    /**
+     * Also delivers the events that are scheduled up to a time, in the order in which they are due. Those that their
+     * handlers schedule wait for the next call.
+     */
+    int deliverUntil(Instant time);
 }

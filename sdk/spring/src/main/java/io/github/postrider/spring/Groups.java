@@ -1,0 +1,46 @@
+package io.github.postrider.spring;
+
+import io.github.postrider.spring.Handlers.Handler;
+import java.util.List;
+import java.util.Optional;
+import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+
+/** Gives each of the application's consumer groups its handlers. */
+final class Groups implements SmartInitializingSingleton {
+    // The first is that of postrider.group, which has no name in a service that only writes, or in a test.
+    private final List<Handlers> all;
+    private final ConfigurableListableBeanFactory beans;
+
+    Groups(PostriderProperties properties, Json json, ConfigurableListableBeanFactory beans) {
+        all = properties.groups().stream().map(settings -> new Handlers(settings, json, beans)).toList();
+        this.beans = beans;
+    }
+
+    /** Only now do all beans exist, with their proxies. */
+    @Override
+    public void afterSingletonsInstantiated() {
+        beans.getBeanProvider(EventHandler.class).forEach(bean -> topLevel().add(Handler.of(bean)));
+        AnnotatedHandlers.find(beans, this::add);
+        all.forEach(Handlers::prepare);
+    }
+
+    private void add(String group, Handler handler) {
+        (group.isEmpty() ? Optional.of(topLevel()) : find(group)).orElseThrow(() -> new IllegalStateException(
+                "the handler of " + handler.type() + " names the group " + group + ", which has no topics; set "
+                        + "postrider.consumers." + group + ".topics")).add(handler);
+    }
+
+    Handlers topLevel() {
+        return all.get(0);
+    }
+
+    Optional<Handlers> find(String group) {
+        return all.stream().filter(handlers -> group.equals(handlers.settings.group())).findFirst();
+    }
+
+    /** Returns the groups that have a name or a handler. */
+    List<Handlers> inUse() {
+        return all.stream().filter(it -> it.settings.group() != null || !it.types().isEmpty()).toList();
+    }
+}

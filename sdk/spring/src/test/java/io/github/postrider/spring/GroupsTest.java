@@ -1,0 +1,112 @@
+package io.github.postrider.spring;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.Service.Script;
+import io.github.postrider.spring.test.TestEvents;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.context.properties.source.MapConfigurationPropertySource;
+import org.springframework.context.event.EventListener;
+
+@Tag("wide")
+class GroupsTest extends OnKafka {
+    static class Audit {
+        static final List<String> SEEN = new CopyOnWriteArrayList<>();
+
+        @PostriderHandler(value = "Scripted", group = "spring_audit")
+        void on(Object text) {
+            if (text.equals("first")) {
+                throw new PermanentException("no");
+            }
+            SEEN.add(text.toString());
+        }
+
+        @EventListener
+        void on(DeadLetterEvent event) {
+            SEEN.add("dead in " + event.group());
+        }
+    }
+
+    @BeforeEach
+    void forget() {
+        Audit.SEEN.clear();
+    }
+
+    @Test
+    void eachGroupHasItsOwnHandlersAndPolicy() {
+        send(0, "first", "second", "postponed");
+        try {
+            start(List.of(Audit.class), "postrider.consumers.spring_audit.topics=" + topic,
+                    "postrider.consumers.spring_audit.on-failure=skip", "spring.kafka.client-id=shop");
+            await(() -> Audit.SEEN.size() == 3 && consumer.status().waiting().size() == 1);
+            assertThat(applied).containsExactly("first", "second");
+            assertThat(Audit.SEEN).containsExactly("dead in spring_audit", "second", "postponed");
+            assertThat(consumer.status("spring_audit").waiting()).isEmpty();
+            assertThat(consumer.status(topic).waiting()).hasSize(1);
+            consumer.stop();
+            assertThat(service.committed("SELECT consumer_group FROM inbox_events"))
+                    .containsExactlyInAnyOrder(topic, topic, "spring_audit", "spring_audit");
+        } finally {
+            admin.deleteTopics(List.of("spring_audit.dead", "spring_audit.replay"));
+            admin.deleteConsumerGroups(List.of("spring_audit"));
+        }
+    }
+
+    @Test
+    void testDeliversToEveryGroupOrToOne() {
+        try (var context = Service.run(false, List.of(Script.class, Audit.class),
+                List.of("postrider.consumers.spring_audit.topics=events"))) {
+            var onH2 = new Service(context, null);
+            onH2.bean(Script.class).action = event -> applied.add((String) event.payload());
+            Runnable write = () -> onH2.outbox().write("Order", "1", "Scripted", "\"a\"".getBytes(UTF_8));
+            onH2.inTransaction(write);
+            assertThat(onH2.bean(TestEvents.class).deliver("spring_audit")).isOne();
+            assertThat(applied).isEmpty();
+            onH2.inTransaction(write);
+            assertThat(onH2.bean(TestEvents.class).deliver()).isEqualTo(3);
+            assertThat(List.of(applied, Audit.SEEN)).allSatisfy(seen -> assertThat(seen).hasSize(2));
+        }
+    }
+
+    @Test
+    void groupInheritsOnlyWhatCannotLoseAnEvent() {
+        var source = new MapConfigurationPropertySource(Map.of("p.group", "a", "p.topics", "t", "p.retry-for", "1m",
+                "p.on-failure", "skip", "p.ignored-types", "*", "p.start", "latest", "p.continue-on-loss", "true",
+                "p.consumers[b.c].topics", "u", "p.consumers[b.c].unknown-type-for", "5"));
+        assertThat(new Binder(source).bindOrCreate("p", PostriderProperties.class).groups().get(1))
+                .extracting("group", "retryFor", "unknownTypeFor", "onFailure", "ignoredTypes", "start",
+                        "continueOnLoss")
+                .containsExactly("b.c", Duration.ofMinutes(1), Duration.ofSeconds(5), OnFailure.DEAD_LETTER, Set.of(),
+                        null, false);
+    }
+
+    @ParameterizedTest
+    @CsvSource({
+        "consumers.audit.topics=t, names the group spring_audit",
+        "consumers.spring_audit.start=latest, set postrider.consumers.spring_audit.topics",
+        "consumers.spring_audit.topics=t consumers.idle.topics=t, the group idle has no handler",
+        "consumers.spring_audit.topics=t consumers.spring_audit.retry-fro=1s, retry-fro",
+        "consumers.spring_audit.topics=t on-failure=hold, apply to one group each",
+        "consumers.spring_audit.topics=t group=spring_audit topics=t, in one place"})
+    void groupThatCouldNotWorkFailsTheStart(String settings, String advice) throws IOException {
+        var all = new ArrayList<>(List.of("spring.datasource.url=jdbc:postgresql://" + closedPort() + "/shop"));
+        Stream.of(settings.split(" ")).forEach(setting -> all.add("postrider." + setting));
+        assertThatThrownBy(() -> Service.run(false, List.of(Audit.class), all).close()).hasStackTraceContaining(advice);
+    }
+}
