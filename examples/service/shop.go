@@ -45,7 +45,7 @@ func createTables(ctx context.Context, pool *pgxpool.Pool) error {
 		return err
 	}
 	_, err := pool.Exec(ctx, `
-		CREATE TABLE IF NOT EXISTS orders (no text PRIMARY KEY, invoice bigint);
+		CREATE TABLE IF NOT EXISTS orders (no text PRIMARY KEY, invoice bigint, note text NOT NULL DEFAULT '');
 		CREATE TABLE IF NOT EXISTS invoices (id bigserial PRIMARY KEY, order_no text NOT NULL)`)
 	return err
 }

@@ -25,7 +25,7 @@ func TestLanguageGuide_EndsWithADeadLetterReplayedInTheConsole(t *testing.T) {
 			g := newGuideReader(newRig(t, c.server))
 			g.follow(page)
 			require.True(t, g.replayed)
-			require.JSONEq(t, `{"points":30}`, g.lastOutput)
+			require.Contains(t, g.seen, `{"points":30}`)
 		})
 	}
 }
@@ -36,6 +36,7 @@ type guideReader struct {
 	console                 string
 	service                 *process
 	lastCommand, lastOutput string
+	seen                    []string
 	replayed                bool
 }
 
@@ -66,6 +67,7 @@ func newGuideReader(r *rig) *guideReader {
 func (g *guideReader) follow(page string) {
 	text, err := os.ReadFile(filepath.Join(checkout, "docs/start", page+".md"))
 	require.NoError(g.t, err)
+	files := map[string]string{}
 	steps := regexp.MustCompile(`(?s)\n## 1\. .*?\n## \D`).FindString(string(text))
 	for _, block := range regexp.MustCompile("(?s)(.*?)\n```(\\w+)\n(.*?)```").FindAllStringSubmatch(steps, -1) {
 		prose, language, code := block[1], block[2], g.addresses.Replace(block[3])
@@ -77,9 +79,14 @@ func (g *guideReader) follow(page string) {
 			g.enter(code)
 		case "text":
 			g.awaitShown(code, strings.HasSuffix(prose, "log says:\n"))
+			g.seen = append(g.seen, g.lastOutput)
 		default:
 			name := regexp.MustCompile("`([^`]+)`:\n$").FindStringSubmatch(prose)
 			require.NotNil(g.t, name, "no file name comes before: %s", code)
+			if strings.HasSuffix(prose, "Add this to "+name[0]) {
+				code = files[name[1]] + "\n" + code
+			}
+			files[name[1]] = code
 			g.saveFile(name[1], code)
 		}
 	}
