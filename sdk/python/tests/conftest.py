@@ -120,7 +120,7 @@ class Database:
 @pytest.fixture(autouse=True)
 def own_names():
     """A name that a test gives to add_tables would last as long as the process."""
-    before = dict(DECLARED)
+    before = {name: metadata.copy() for name, metadata in DECLARED.items()}
     yield
     DECLARED.clear()
     DECLARED.update(before)

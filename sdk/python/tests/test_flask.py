@@ -106,6 +106,31 @@ def test_deliver_takes_db_session(db, service, called):
 
 
 @once_on("postgres")
+def test_a_teardown_that_commits_saves_nothing_of_a_failed_attempt(db, service):
+    @service.app.teardown_appcontext
+    def audit(_):
+        if flask.g.get("audited"):
+            service.orm.session.add(service.Effect(name="audit"))
+            service.orm.session.commit()
+
+    def handle(session, given):
+        assert "audited" not in flask.g
+        flask.g.audited = True
+        if service.failures:
+            raise service.failures.pop()
+
+    with service.app.app_context():
+        inbox, service.failures[:] = inbox_of(Sessions.of_sync(service.orm.session), handle), [TimeoutError]
+    with pytest.raises(TimeoutError):
+        inbox.apply(record())
+    assert (inbox.apply(record()), effects(db)) == ("applied", ["audit"])
+    with service.app.app_context():
+        for _ in range(2):
+            write_event(service.orm.session, "Noted", Note(), **KEY)
+        assert deliver(service.orm.session, handlers_of(handle)) == 2
+
+
+@once_on("postgres")
 def test_requests_keep_their_own_sessions_beside_a_running_consumer(db, service, shop):
     def handle(session, given):
         service.save(session, given)

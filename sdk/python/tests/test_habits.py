@@ -2,6 +2,7 @@
 
 import asyncio
 import functools
+from contextlib import nullcontext, suppress
 from typing import Annotated
 
 import pytest
@@ -9,12 +10,14 @@ import tenacity
 from conftest import ASYNC, SYNC, TIER, on, once_on
 from shop import KEY, Base, Effect, Note, effects, record
 from sqlalchemy import event, select, text
-from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker
+from sqlalchemy.exc import IntegrityError
+from sqlalchemy.ext.asyncio import AsyncEngine, async_scoped_session, async_sessionmaker
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 from sqlalchemy.util import greenlet_spawn
 from test_inbox import attempt, inbox_of, note
 
 from postrider import Consumer, Handlers, write_event
+from postrider._errors import ConsumerError
 from postrider._sessions import Sessions
 from postrider.testing import deliver
 
@@ -47,6 +50,74 @@ def test_closing_the_session_loses_nothing(db, close):
 
     assert attempt(db, handle) == "applied"
     assert effects(db) == ["e1", "second", "third"]
+
+
+@on("postgres", every=False)
+@pytest.mark.parametrize("work", ["pending", "flushed", "statement", "committed", "read"])
+def test_changes_that_an_exception_has_cut_short_are_not_saved_by_catching_it(db, work):
+    def fail(session):
+        if work == "statement":
+            session.execute(text("INSERT INTO effects (name) VALUES ('a')"))
+        elif work != "read":
+            session.add(Effect(name="a"))
+        if work != "pending":
+            session.scalar(select(Effect))
+        if work == "committed":
+            session.commit()
+        raise TimeoutError
+
+    def handle(session, given):
+        with suppress(TimeoutError), session:
+            fail(session)
+
+    async def handle_async(session, given):
+        with suppress(TimeoutError):
+            async with session:
+                await session.run_sync(fail)
+
+    def run(engine):
+        sessions = Sessions.of_async(AsyncEngine(engine)) if db.is_async else engine
+        return inbox_of(sessions, handle_async if db.is_async else handle).apply(record())
+
+    if work in ("committed", "read"):
+        assert db.run(run) == "applied"
+    else:
+        with pytest.raises(ConsumerError, match="closed by an exception"):
+            db.run(run)
+    assert effects(db) == (["a"] if work == "committed" else [])
+
+
+@once_on()
+def test_going_on_after_a_rollback_is_told_of_savepoints_and_those_work(db):
+    def handle(session, given, nested=False):
+        session.add(Effect(seq=1, name="a"))
+        session.flush()
+        try:
+            with session.begin_nested() if nested else nullcontext():
+                session.execute(text("INSERT INTO effects VALUES (1, 'b')"))
+        except IntegrityError:
+            if not nested:
+                session.rollback()
+        session.scalar(select(Effect))
+
+    assert "begin_nested" in str(attempt(db, handle))
+    assert (attempt(db, functools.partial(handle, nested=True)), effects(db)) == ("applied", ["a"])
+
+
+@once_on("postgres")
+def test_a_handler_does_not_read_from_a_replica(db, new_database):
+    replica = new_database("sqlite", "sqlite+pysqlite").create(Base.metadata).observer
+
+    class Routing(Session):
+        def get_bind(self, mapper=None, clause=None):
+            return db.observer if self._flushing else replica
+
+    def handle(session, given):
+        session.add(Effect(name=str(len(session.scalars(select(Effect)).all()))))
+
+    inbox = inbox_of(Sessions.of_sync(sessionmaker(db.observer, class_=Routing)), handle)
+    assert [inbox.apply(record(name)) for name in "ab"] == ["applied"] * 2
+    assert effects(db) == ["0", "1"]
 
 
 def generate(session, given):

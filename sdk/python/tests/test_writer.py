@@ -4,6 +4,7 @@ import sys
 import uuid
 from dataclasses import dataclass
 from decimal import Decimal
+from enum import Enum, StrEnum
 from types import MappingProxyType
 
 import pytest
@@ -179,6 +180,10 @@ REFUSED = [
     ({"payload": {"n": float("nan")}}, "not a finite number"),
     ({"payload": b"x" * ((8 << 20) + 1)}, "limit is 8388608"),
     ({"aggregate_id": None}, "flush"),
+    ({"aggregate_id": id}, "the id itself"),
+    ({"aggregate_id": Effect.seq}, "the id itself"),
+    ({"aggregate_id": Effect()}, "the id itself"),
+    ({"aggregate_id": Enum("Sku", {"A": "a"}, type=str).A}, "pass its value"),
     ({"aggregate_id": ""}, "aggregate_id is empty"),
     ({"aggregate_id": "é" * 256}, "256 characters"),
     ({"aggregate_id": "hush\0"}, "control character"),
@@ -202,6 +207,7 @@ ACCEPTED = [
     {"payload": {"stars": "**********"}},
     {"payload": b"x" * (7 << 20)},  # PyMySQL doubles bytes, and MariaDB takes 16 MiB by default.
     {"aggregate_id": "é" * 255, "event_id": "x" * 64, "topic": "a.b_c-1", "message_key": "k" * 512},
+    *({"aggregate_id": value} for value in (uuid.uuid4(), Decimal(1), (1, 2), StrEnum("Sku", "a").a)),
     {"aggregate_id": 0, "message_key": "", "topic": None},
     {"headers": {"a": "x" * 65_527}},
 ]

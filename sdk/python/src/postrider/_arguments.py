@@ -33,7 +33,7 @@ def async_session(given: AsyncSession | async_scoped_session[Any], function: str
 
 def _current(given: Any) -> Any:  # noqa: ANN401 - The callers check it.
     """Calling a scoped session returns the current one. Calling a sessionmaker would make one that nobody commits."""
-    return given() if hasattr(given, "registry") else given
+    return given() if hasattr(given, "registry") and callable(given) else given
 
 
 def is_after_flush(session: Session, function: str) -> bool:

@@ -3,8 +3,9 @@
 import json
 import re
 from collections.abc import Mapping
+from enum import Enum
 
-from sqlalchemy import ColumnElement
+from sqlalchemy import ColumnElement, inspect
 
 from ._outbox_table import OutboxTable
 from ._tracing import current_trace
@@ -15,6 +16,16 @@ _RESERVED_HEADERS = ("event_id", "event_type", "aggregate_type", "aggregate_id")
 _UNPRINTABLE = re.compile("[\0-\x1f\x7f-\x9f\ud800-\udfff]")
 _UNSTORABLE = re.compile("[\0\ud800-\udfff]")
 TOPIC_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}")
+
+
+def check_aggregate_id(value: object) -> None:
+    """Its text is the record's key, so it must be the same for each event of an aggregate, and only for those."""
+    if value is None:
+        raise ValueError("aggregate_id is None; call session.flush() first, so that the new row has its id")
+    if isinstance(value, Enum) and str(value) != str(value.value):
+        raise TypeError("aggregate_id is an enum, whose text is not its value; pass its value")
+    if not isinstance(value, str | int) and (callable(value) or inspect(value, raiseerr=False) is not None):
+        raise TypeError(f"aggregate_id is a {type(value).__name__}; pass the id itself, such as order.id")
 
 
 def check_names(row: Mapping[str, object], table: OutboxTable) -> None:

@@ -1,5 +1,6 @@
 """A session of the service's own class, which cannot leave or end the inbox's transaction."""
 
+import sys
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Any
@@ -8,6 +9,7 @@ from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._errors import UnavailableError
+from ._routing import as_in_flush
 
 ESCAPES = "would not commit with the inbox row; bind everything in this database to the consumer's engine"
 
@@ -18,6 +20,8 @@ class HandlerSession(Session):
     _postrider_connection: Connection
     # It is None while the handler runs, and then commits the inbox's transaction.
     _postrider_commit: Callable[[], None] | None = None
+    _postrider_changed = False  # Statements have followed the handler's last commit().
+    _postrider_abandoned = False
 
     def commit(self) -> None:
         """Only flushes while the handler runs, so that it cannot commit half of its work."""
@@ -25,6 +29,7 @@ class HandlerSession(Session):
             super().commit()
             return
         self.flush()
+        self._postrider_changed = False
         if self.expire_on_commit:
             self.expire_all()
 
@@ -35,7 +40,9 @@ class HandlerSession(Session):
         return self._transaction._begin()
 
     def close(self) -> None:
-        """Does nothing, because the handler may go on, and its later changes would be lost."""
+        """Keeps the changes, because the handler may go on. Those that an exception has cut short must not commit."""
+        if sys.exception() and (self._postrider_changed or self.new or self.deleted or self.dirty):
+            self._postrider_abandoned = True
 
     reset = close
 
@@ -43,12 +50,27 @@ class HandlerSession(Session):
         super().close()
 
     def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:  # noqa: ANN401
-        bind, inbox = super().get_bind(*args, **kwargs), self._postrider_connection
+        clause = kwargs.get("clause")
+        self._postrider_changed |= self._flushing or (clause is not None and not clause.is_select)
+        with as_in_flush(self):  # A replica would hide the last events' changes, and take no lock.
+            bind, inbox = super().get_bind(*args, **kwargs), self._postrider_connection
         if bind is inbox or bind is inbox.engine:
             return inbox
         if same_database(bind.engine, inbox.engine):
             raise UnavailableError(f"the session chose another engine, whose changes {ESCAPES}")
         return bind
+
+
+class AsyncHandlerSession:
+    """Closes in the handler's own task, where an exception that is under way can be seen."""
+
+    sync_session: Session
+
+    async def close(self) -> None:
+        self.sync_session.close()
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
 
 
 def same_database(one: Engine, other: Engine) -> bool:
@@ -60,7 +82,7 @@ def combined(base: type, other: type | None) -> type:
     """Returns a class that is both, such as a sessionmaker's and the one that a handler's annotation names."""
     if other is None or issubclass(base, other):
         return base
-    return other if issubclass(other, base) else type(other.__name__, (other, base), {})
+    return other if issubclass(other, base) else type(base.__name__, (other, base), {})
 
 
 @lru_cache(maxsize=64)

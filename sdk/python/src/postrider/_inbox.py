@@ -33,7 +33,7 @@ from ._position import Facts, Row
 from ._position_table import PositionTable, Rises, autocommit
 from ._reader import Reader
 from ._record import Record
-from ._sessions import Sessions
+from ._sessions import ROLLED_BACK, Sessions
 from ._tracing import continued_trace
 
 log = logging.getLogger("postrider")
@@ -227,7 +227,7 @@ class Inbox:
             before_commit()
             # If the handler has swallowed an error that ended the transaction, COMMIT would save a part or nothing.
             if not transaction.is_active or not self._is_intact(connection, record, own_row[-1]):
-                raise ConsumerError("the transaction was rolled back in the handler; let database errors propagate")
+                raise ConsumerError(ROLLED_BACK)
             record.inbox_row = None
             transaction.commit()
             committed = True

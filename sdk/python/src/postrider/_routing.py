@@ -29,7 +29,7 @@ def locate(session: Session, table: str | None, bind: Bind | None) -> tuple[Conn
 
 def locate_for_test(session: Session) -> tuple[Connection, TableClause]:
     """A test reads the outbox that is beside the models, or else that of the session's own bind."""
-    with _as_in_flush(session):
+    with as_in_flush(session):
         homes = _homes(session)
         binds = homes if len(homes) == 1 else {_default(session)}
     return _choose(session, binds, None)
@@ -43,7 +43,7 @@ def _binds_of_changes(session: Session) -> set[Bind]:
     opened = transaction._connections.keys() if transaction else set()  # It has each connection and its engine.
     if choose is not None:
         return set(opened)
-    with _as_in_flush(session):
+    with as_in_flush(session):
         used = {*opened, *_binds(session, _pending(session))}
         if len({bind.engine for bind in used}) == 1 and next(_changes(session), None) is not None:
             return {used.pop()}
@@ -99,7 +99,7 @@ def _check_tenant(connection: Connection, outbox: TableClause) -> None:
 
 
 @contextmanager
-def _as_in_flush(session: Session) -> Iterator[None]:
+def as_in_flush(session: Session) -> Iterator[None]:
     """A session that reads from a replica chooses the primary by this attribute, as in SQLAlchemy's manual."""
     before, session._flushing = session._flushing, True
     try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -21,6 +21,9 @@ class _Loan:
     engine: Engine
     session: object  # It becomes None at the end, because a task that the handler has started keeps this context.
     refused: object = None
+
+    def end(self) -> None:
+        self.session = None
 
 
 _loan: ContextVar[_Loan | None] = ContextVar("postrider_loan", default=None)
@@ -63,8 +66,11 @@ class _Registry:
 
 
 @contextmanager
-def lending(scoped: object, engine: Engine, session: object) -> Iterator[None]:
-    """Without a scoped session, this only keeps the handler from using Flask's on the same engine."""
+def lending(scoped: object, engine: Engine, session: object) -> Iterator[Callable[[], None]]:
+    """Yields a function that ends the loan early.
+
+    Without a scoped session, this only keeps the handler from using Flask's on the same engine.
+    """
     if scoped is not None:
         _wrap(scoped)
     elif "flask_sqlalchemy" in sys.modules:
@@ -72,9 +78,9 @@ def lending(scoped: object, engine: Engine, session: object) -> Iterator[None]:
     loan = _Loan(scoped, engine, session)
     token = _loan.set(loan)
     try:
-        yield
+        yield loan.end
     finally:
-        loan.session = None
+        loan.end()
         _loan.reset(token)
 
 
@@ -86,6 +92,11 @@ def current_flask() -> tuple[Any, Any]:
         if isinstance(db := app.extensions.get("sqlalchemy"), extension.SQLAlchemy):
             return app, db
     return None, None
+
+
+def is_scoped_by_context(scoped: Any) -> bool:  # noqa: ANN401
+    """Reports whether a scoped session has Flask-SQLAlchemy's default scope."""
+    return getattr(getattr(scoped.registry, "scopefunc", None), "__module__", None) == "flask_sqlalchemy.session"
 
 
 def _refuse_db_session(_: object) -> None:

@@ -9,17 +9,21 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from sqlalchemy import Connection, Engine
+from sqlalchemy.exc import InvalidRequestError
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 from sqlalchemy.util import await_only
 
-from ._errors import RejectedError
+from ._errors import ConsumerError, RejectedError
 from ._functions import GENERATOR
-from ._handler_session import ESCAPES, HandlerSession, combined, handler_class, same_database
+from ._handler_session import ESCAPES, AsyncHandlerSession, HandlerSession, combined, handler_class, same_database
 from ._handlers import Entry, Event
 from ._scoped import current_flask, lending
 
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession
+
+_ADVICE = "let errors propagate, or catch them outside `with session.begin_nested():`"
+ROLLED_BACK = f"the transaction was rolled back in the handler; {_ADVICE}"
 
 
 @dataclass(frozen=True)
@@ -78,18 +82,37 @@ class Sessions:
 
     def run(self, connection: Connection, entry: Entry, given: Event[Any], commit: Callable[[], None]) -> None:
         """Calls the handler, and then the session's hooks around commit."""
-        with self.context(), self._open(connection, entry.session_class) as (session, for_handler):
-            result = entry.handler(for_handler, given)
-            if self.async_class and inspect.isawaitable(result):
-                result = await_only(result)
-            elif self.async_class:  # It was registered after the start, and none of its statements was awaited.
-                raise RejectedError("permanent", "the handler is not async; use async def")
-            elif inspect.isawaitable(result):  # A decorator has hidden that, and the body has not run.
-                raise RejectedError("permanent", "the handler is async; use AsyncConsumer, or a plain def")
-            if inspect.isgenerator(result) or inspect.isasyncgen(result):
-                raise RejectedError("permanent", f"the handler {GENERATOR}")
-            session._postrider_commit = commit
-            session.commit()
+        with (
+            self._open(connection, entry.session_class) as (session, for_handler),
+            lending(self.scoped, self.engine, for_handler) as end_loan,
+            self.context(),
+        ):
+            session.begin()
+            # Joining now also covers a handler that names the engine in bind_arguments.
+            session.connection(bind_arguments={"bind": connection})
+            transaction = connection.get_nested_transaction() or connection.get_transaction()
+            try:
+                self._call(entry, for_handler, given)
+                if session._postrider_abandoned:
+                    raise ConsumerError(f"the session was closed by an exception, amid its changes; {_ADVICE}")
+                session._postrider_commit = commit
+                session.commit()
+            except InvalidRequestError as error:
+                if session._postrider_commit or not transaction or transaction.is_active:
+                    raise
+                raise ConsumerError(ROLLED_BACK) from error
+            end_loan()  # Flask's teardown follows, which cannot use a session that has committed.
+
+    def _call(self, entry: Entry, session: object, given: Event[Any]) -> None:
+        result = entry.handler(session, given)
+        if self.async_class and inspect.isawaitable(result):
+            result = await_only(result)
+        elif self.async_class:  # It was registered after the start, and none of its statements was awaited.
+            raise RejectedError("permanent", "the handler is not async; use async def")
+        elif inspect.isawaitable(result):  # A decorator has hidden that, and the body has not run.
+            raise RejectedError("permanent", "the handler is async; use AsyncConsumer, or a plain def")
+        if inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise RejectedError("permanent", f"the handler {GENERATOR}")
 
     @contextmanager
     def _open(self, connection: Connection, wanted: type | None) -> Iterator[tuple[HandlerSession, object]]:
@@ -102,17 +125,14 @@ class Sessions:
 
             options |= {"bind": AsyncConnection(self.async_engine, connection), "sync_session_class": session_class}
             async_class: Any = self.async_class
-            for_handler = combined(async_class, None if wanted is wanted_sync else wanted)(**options)
+            async_class = combined(async_class, None if wanted is wanted_sync else wanted)
+            for_handler = combined(async_class, AsyncHandlerSession)(**options)
             session = for_handler.sync_session
         else:
             session = for_handler = session_class(**options | {"bind": connection})
         session._postrider_connection = connection
         try:
-            with lending(self.scoped, self.engine, for_handler):
-                session.begin()
-                # Joining now also covers a handler that names the engine in bind_arguments.
-                session.connection(bind_arguments={"bind": connection})
-                yield session, for_handler
+            yield session, for_handler
         finally:
             session._postrider_close()
 

@@ -12,7 +12,7 @@ from sqlalchemy.orm import Session, scoped_session
 
 from ._arguments import async_session, is_after_flush, sync_session
 from ._database import require_transaction, stored_time
-from ._fields import check_names, headers_value
+from ._fields import check_aggregate_id, check_names, headers_value
 from ._outbox_table import describe, require_columns
 from ._payload import payload_value
 from ._routing import locate
@@ -56,8 +56,7 @@ def write_event(
         columns: The table's other columns.
     """
     session = sync_session(session, "write_event")
-    if aggregate_id is None:
-        raise ValueError("aggregate_id is None; call session.flush() first, so that the new row has its id")
+    check_aggregate_id(aggregate_id)
     if not isinstance(time_zone, tzinfo | None):  # A table of the caller's own can have a column of this name.
         columns["time_zone"], time_zone = time_zone, None
     in_flush = is_after_flush(session, "write_event")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
@@ -20,7 +20,7 @@ from ._inbox import APPLIED, Inbox
 from ._names import quoted
 from ._record import Record
 from ._routing import locate_for_test
-from ._scoped import current_flask
+from ._scoped import current_flask, is_scoped_by_context
 from ._sessions import Sessions
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ def deliver(
         until: Also delivers the events that are scheduled up to this time, in the order in which they are due. Those
             that their handlers schedule wait for the next call.
     """
-    inner, (_, db) = sync_session(session, "deliver"), current_flask()
+    inner, (app, db) = sync_session(session, "deliver"), current_flask()
     handlers._require_kind(is_async=False, has_decode=True)
     scoped = session if session is not inner else None
     if db and isinstance(inner, db.session.session_factory.class_):
@@ -83,6 +83,9 @@ def deliver(
     options = {**scoped.session_factory.kw, "binds": None} if isinstance(scoped, scoped_session) else {}
     connection, outbox = locate_for_test(inner)
     sessions = Sessions(connection.engine, type(inner), options | _options(inner), scoped=scoped)
+    # A fixture's own scoped session would be closed at the end of each event's context.
+    if db and scoped is db.session and is_scoped_by_context(db.session):
+        sessions = replace(sessions, context=app.app_context)
     return _Delivery(inner, connection, outbox, handlers, group, sessions).run(until)
 
 
