@@ -31,13 +31,10 @@ enum Database {
         return this == MYSQL || this == MARIADB;
     }
 
-    /** Returns what precedes a table's name in a schema, which may be null. H2 has its plain names in upper case. */
+    /** Returns what precedes a table's name in a schema, which may be null. H2 folds the case within backticks. */
     String prefix(String schema) {
-        if (schema == null) {
-            return "";
-        }
-        String mark = isMySqlOrMariaDb() ? "`" : "\"";
-        return mark + (this == H2 ? schema.toUpperCase(Locale.ROOT) : schema).replace(mark, mark + mark) + mark + ".";
+        String mark = this == POSTGRES ? "\"" : "`";
+        return schema == null ? "" : mark + schema.replace(mark, mark + mark) + mark + ".";
     }
 
     /** Returns a parameter that no driver converts to the JVM's zone, or cuts to seconds as Connector/J can. */

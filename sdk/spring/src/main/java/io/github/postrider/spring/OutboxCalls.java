@@ -7,7 +7,8 @@ import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
-import java.util.Objects;
+import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -17,7 +18,9 @@ import org.springframework.asm.Handle;
 import org.springframework.asm.MethodVisitor;
 import org.springframework.asm.SpringAsmInfo;
 import org.springframework.asm.Type;
+import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.scheduling.config.TaskManagementConfigUtils;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.util.ClassUtils;
@@ -40,38 +43,61 @@ final class OutboxCalls {
     private static final String OUTBOX = Type.getInternalName(Outbox.class);
     private static final Pattern PLATFORM = Pattern.compile("\\[|java/|jakarta/|kotlin/|org/springframework/");
     private static final Pattern CALLS_AT_ONCE = Pattern.compile("java/(lang/Iterable|util/(?!concurrent).*)");
-    private static final Pattern BEGINS_TRANSACTIONS = Pattern.compile(".*Transaction(Template|Operations|Manager)");
+    private static final Pattern BEGINS = Pattern.compile(".*Transaction(Template|Operations|Manager)");
 
     private final ConfigurableListableBeanFactory beans;
+    private final Map<String, Class<?>> classes;
     private final Set<Visit> visited = new HashSet<>();
+    private final boolean writes;
+    private boolean publishes;
 
-    private OutboxCalls(ConfigurableListableBeanFactory beans) {
+    /**
+     * Unless the state is OPEN, a call within a new transaction does not count.
+     *
+     * @param classes the class of each bean, behind its proxy
+     */
+    OutboxCalls(Method listener, State state, ConfigurableListableBeanFactory beans, Map<String, Class<?>> classes) {
         this.beans = beans;
+        this.classes = classes;
+        publishes = listener.getReturnType() != void.class;
+        writes = classesOf(beanNames(listener.getDeclaringClass())).stream()
+                .anyMatch(type -> enter(type, listener, inside(type, listener, state)));
     }
 
-    /** Unless the state is OPEN, a call within a new transaction does not count. */
-    static boolean existIn(Method listener, State state, ConfigurableListableBeanFactory beans) {
-        var calls = new OutboxCalls(beans);
-        return calls.beanClasses(listener.getDeclaringClass()).stream()
-                .anyMatch(type -> calls.enter(type, listener, state));
+    boolean writes() {
+        return writes;
     }
 
-    private boolean enter(Class<?> type, Method method, State outside) {
-        State state = outside == State.OPEN ? outside : inside(type, method, outside);
+    /** Reports whether a listener that does not write publishes a further application event. */
+    boolean publishes() {
+        return publishes;
+    }
+
+    /** Without EnableAsync, Spring ignores the annotation. */
+    static boolean leavesThread(Class<?> type, Method method, BeanFactory beans) {
+        return HandlerTransaction.isAsync(type, method)
+                && beans.containsBean(TaskManagementConfigUtils.ASYNC_ANNOTATION_PROCESSOR_BEAN_NAME);
+    }
+
+    private boolean enter(Class<?> type, Method method, State state) {
         if (state == null || !visited.add(new Visit(type, method, state))) {
             return false;
         }
-        List<Call> calls = callsOf(method);
-        if (state != State.OPEN && calls.stream().anyMatch(it -> BEGINS_TRANSACTIONS.matcher(it.owner()).matches())) {
+        Collector code = read(method);
+        if (state != State.OPEN && code.calls.stream().map(Call::owner).anyMatch(BEGINS.asMatchPredicate())) {
             return false;
         }
-        return calls.stream().filter(call -> state == State.OPEN || !call.deferred())
-                .anyMatch(call -> follow(call, type, state));
+        return code.calls.stream().filter(call -> state == State.OPEN || !call.deferred())
+                .anyMatch(call -> follow(call, type, state, code.obtained.contains("L" + call.owner() + ";")));
     }
 
     /** Returns the state behind the method's proxy, or null if that begins a transaction. */
     private State inside(Class<?> type, Method method, State outside) {
-        State state = HandlerTransaction.isAsync(type, method) ? State.NONE : outside;
+        boolean isAsync = leavesThread(type, method, beans);
+        if (outside == State.OPEN && !isAsync) {
+            return outside;
+        }
+        State state = isAsync ? State.NONE : outside;
         TransactionAttribute asked = HandlerTransaction.attribute(type, method, beans);
         return asked == null ? state : switch (asked.getPropagationBehavior()) {
             case TransactionDefinition.PROPAGATION_REQUIRES_NEW -> null;
@@ -83,37 +109,55 @@ final class OutboxCalls {
         };
     }
 
-    private boolean follow(Call call, Class<?> caller, State state) {
+    /** A call of the caller's own class passes its proxy only if the caller has obtained a reference to that. */
+    private boolean follow(Call call, Class<?> caller, State state, boolean isObtained) {
         if (call.owner().equals(OUTBOX)) {
             return call.name().startsWith("write") || call.name().equals("cancel");
         }
+        publishes |= call.name().matches("publishEvent|registerEvent|andEvent");
         if (PLATFORM.matcher(call.owner()).lookingAt()) {
             return false;
         }
         try {
             Class<?> owner = ClassUtils.forName(call.owner().replace('/', '.'), caller.getClassLoader());
-            List<Class<?>> types = owner.isAssignableFrom(caller) ? List.of(caller)
-                    : call.descriptor().contains("L" + OUTBOX + ";") && !owner.isInterface() ? List.of(owner)
-                    : beanClasses(owner);
-            // An override may call the method that it overrides, so both count.
-            return types.size() == 1 && Stream.of(types.get(0), owner)
-                    .flatMap(type -> Stream.of(ReflectionUtils.getAllDeclaredMethods(type)).filter(it ->
-                            it.getName().equals(call.name()) && Type.getMethodDescriptor(it).equals(call.descriptor()))
-                            .limit(1))
-                    .anyMatch(method -> enter(types.get(0), method, state));
+            boolean isOwn = owner.isAssignableFrom(caller) && !isObtained;
+            boolean isHelper = call.descriptor().contains("L" + OUTBOX + ";") && !owner.isInterface();
+            for (Class<?> type : isOwn ? List.of(caller) : isHelper ? List.of(owner) : injected(owner, caller)) {
+                // An override may call the method that it overrides, so both count.
+                if (Stream.of(type, owner).flatMap(each -> find(each, call).stream())
+                        .anyMatch(method -> enter(type, method, isOwn ? state : inside(type, method, state)))) {
+                    return true;
+                }
+            }
+            return false;
         } catch (ClassNotFoundException | LinkageError | IllegalStateException e) {
             return false; // The class needs an optional library.
         }
     }
 
-    private List<Class<?>> beanClasses(Class<?> type) {
-        return Stream.of(beans.getBeanNamesForType(type, true, false))
-                .<Class<?>>map(name -> AnnotatedHandlers.targetClass(beans, name))
-                .filter(Objects::nonNull).distinct().toList();
+    private static Optional<Method> find(Class<?> type, Call call) {
+        return Stream.of(ReflectionUtils.getAllDeclaredMethods(type)).filter(method ->
+                method.getName().equals(call.name()) && Type.getMethodDescriptor(method).equals(call.descriptor()))
+                .findFirst();
     }
 
-    private static List<Call> callsOf(Method method) {
-        var calls = new Collector();
+    /** Of several beans of a type, it returns those that Spring has given to the caller. */
+    private List<Class<?>> injected(Class<?> type, Class<?> caller) {
+        List<String> names = beanNames(type);
+        return classesOf(names.size() < 2 ? names : beanNames(caller).stream()
+                .flatMap(name -> Stream.of(beans.getDependenciesForBean(name))).filter(names::contains).toList());
+    }
+
+    private List<String> beanNames(Class<?> type) {
+        return classes.keySet().stream().filter(name -> type.isAssignableFrom(classes.get(name))).toList();
+    }
+
+    private List<Class<?>> classesOf(List<String> names) {
+        return names.stream().<Class<?>>map(classes::get).distinct().toList();
+    }
+
+    private static Collector read(Method method) {
+        var code = new Collector();
         Class<?> type = method.getDeclaringClass();
         try (InputStream bytes = type.getResourceAsStream(ClassUtils.getClassFileName(type))) {
             if (bytes != null) { // A generated class has no file.
@@ -121,18 +165,19 @@ final class OutboxCalls {
                     @Override
                     public MethodVisitor visitMethod(int flags, String name, String descriptor, String s, String[] e) {
                         return name.equals(method.getName()) && descriptor.equals(Type.getMethodDescriptor(method))
-                                ? calls : null;
+                                ? code : null;
                     }
                 }, ClassReader.SKIP_DEBUG);
             }
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }
-        return calls.found;
+        return code;
     }
 
     private static final class Collector extends MethodVisitor {
-        final List<Call> found = new ArrayList<>();
+        final List<Call> calls = new ArrayList<>();
+        final Set<String> obtained = new HashSet<>();
         private final List<Handle> lambdas = new ArrayList<>();
 
         Collector() {
@@ -147,9 +192,20 @@ final class OutboxCalls {
         @Override
         public void visitMethodInsn(int opcode, String owner, String name, String descriptor, boolean isInterface) {
             boolean deferred = !CALLS_AT_ONCE.matcher(owner).matches();
-            lambdas.forEach(it -> found.add(new Call(it.getOwner(), it.getName(), it.getDesc(), deferred)));
+            lambdas.forEach(it -> calls.add(new Call(it.getOwner(), it.getName(), it.getDesc(), deferred)));
             lambdas.clear();
-            found.add(new Call(owner, name, descriptor, false));
+            calls.add(new Call(owner, name, descriptor, false));
+            obtained.add(Type.getReturnType(descriptor).getDescriptor());
+        }
+
+        @Override
+        public void visitFieldInsn(int opcode, String owner, String name, String descriptor) {
+            obtained.add(descriptor);
+        }
+
+        @Override
+        public void visitTypeInsn(int opcode, String type) {
+            obtained.add("L" + type + ";");
         }
     }
 }

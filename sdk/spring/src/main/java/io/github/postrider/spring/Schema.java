@@ -62,8 +62,8 @@ record Schema(DataSource dataSource, InitializeSchema when, String schema) imple
                     "the table outbox_events is not Postrider's; to keep it, remove postrider.initialize-schema");
             String prefix = database.prefix(schema);
             // Even with IF NOT EXISTS, the statement needs the privilege.
-            if (schema != null && new Sql(connection, database).texts("SELECT 1 FROM information_schema.schemata "
-                    + "WHERE schema_name = ?", schema).isEmpty()) {
+            if (schema != null && (database == Database.H2 || new Sql(connection, database)
+                    .texts("SELECT 1 FROM information_schema.schemata WHERE schema_name = ?", schema).isEmpty())) {
                 jdbc.execute("CREATE SCHEMA IF NOT EXISTS " + prefix.substring(0, prefix.length() - 1));
             }
             for (Part part : parts(database)) {

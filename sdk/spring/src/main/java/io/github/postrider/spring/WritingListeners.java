@@ -1,7 +1,13 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.OutboxCalls.State;
 import java.lang.reflect.Method;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.context.ApplicationEvent;
 import org.springframework.context.ApplicationListener;
@@ -16,39 +22,54 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
 
-/** Keeps a {@link TransactionalEventListener} that calls the {@link Outbox} from losing its event silently. */
-record WritingListeners(ConfigurableListableBeanFactory beans) implements EventListenerFactory, Ordered {
+/** Keeps an event listener that calls the {@link Outbox} from losing its event silently. */
+final class WritingListeners implements EventListenerFactory, Ordered {
+    private static final Logger log = LoggerFactory.getLogger(WritingListeners.class);
     private static final String REMEDY = "; use a plain @EventListener, which writes at once, in the same transaction";
+
+    private final ConfigurableListableBeanFactory beans;
+    private final Map<String, Class<?>> classes = new HashMap<>();
+    private volatile boolean anyWrites;
+
+    WritingListeners(ConfigurableListableBeanFactory beans) {
+        this.beans = beans;
+    }
 
     /** Spring asks this for every listener at the start. It only logs the exception of one that runs after a commit. */
     @Override
     public boolean supportsMethod(Method method) {
         var listener = AnnotatedElementUtils.findMergedAnnotation(method, TransactionalEventListener.class);
-        if (listener == null) {
-            return false;
-        }
-        if (listener.phase() == TransactionPhase.BEFORE_COMMIT) {
-            return OutboxCalls.existIn(method, OutboxCalls.State.OPEN, beans);
-        }
-        Assert.state(!OutboxCalls.existIn(method, OutboxCalls.State.ENDED, beans), () -> nameOf(method)
-                + " calls the Outbox after its transaction has ended, so the change would be saved without its event"
-                + REMEDY);
-        return false;
+        boolean isAfter = listener != null && listener.phase() != TransactionPhase.BEFORE_COMMIT;
+        boolean writes = calls(method, isAfter ? State.ENDED : State.OPEN).writes();
+        boolean isAsync = OutboxCalls.leavesThread(method.getDeclaringClass(), method, beans);
+        Assert.state(!writes || !isAfter && !isAsync, () -> nameOf(method) + " calls the Outbox "
+                + (isAfter ? "after its transaction has ended" : "from another thread")
+                + ", so the change would be saved without its event" + REMEDY);
+        anyWrites |= writes;
+        return listener != null && !isAfter;
     }
 
     @Override
     public ApplicationListener<?> createApplicationListener(String beanName, Class<?> type, Method method) {
+        OutboxCalls calls = calls(method, State.OPEN);
         // A listener for all events also gets those that have nothing to do with a transaction.
-        boolean needsTransaction = !AnnotatedElementUtils.findMergedAnnotation(method, TransactionalEventListener.class)
-                .fallbackExecution() && Stream.of(method.getParameterTypes())
-                .noneMatch(it -> it.getName().matches("(java|org\\.springframework)\\..*"));
+        boolean needsTransaction = calls.writes()
+                && !AnnotatedElementUtils.findMergedAnnotation(method, TransactionalEventListener.class)
+                        .fallbackExecution()
+                && Stream.of(method.getParameterTypes())
+                        .noneMatch(it -> it.getName().matches("(java|org\\.springframework)\\..*"));
+        var warned = new AtomicBoolean();
         return new TransactionalApplicationListenerMethodAdapter(beanName, type, method) {
             @Override
             public void onApplicationEvent(ApplicationEvent event) {
                 var committing = DatabaseTransaction.committing();
                 if (committing.isPresent() && shouldHandle(event)) {
-                    throw committing.get().fail(nameOf(method) + " would not write its event, which was published "
-                            + "after the commit had begun" + REMEDY);
+                    String skipped = "Spring skips " + nameOf(method) + " for an event that is published in the commit";
+                    if (calls.writes() || calls.publishes() && anyWrites) {
+                        throw committing.get().fail(skipped + ", so its outbox event would be lost" + REMEDY);
+                    } else if (!warned.getAndSet(true)) {
+                        log.warn("{}; if it leads to the Outbox, make it a plain @EventListener", skipped);
+                    }
                 }
                 if (needsTransaction && !TransactionSynchronizationManager.isActualTransactionActive()
                         && shouldHandle(event)) {
@@ -64,6 +85,15 @@ record WritingListeners(ConfigurableListableBeanFactory beans) implements EventL
     @Override
     public int getOrder() {
         return 49;
+    }
+
+    private OutboxCalls calls(Method listener, State state) {
+        if (classes.isEmpty()) {
+            for (String name : beans.getBeanNamesForType(Object.class)) {
+                classes.computeIfAbsent(name, key -> AnnotatedHandlers.targetClass(beans, key));
+            }
+        }
+        return new OutboxCalls(listener, state, beans, classes);
     }
 
     private static String nameOf(Method method) {

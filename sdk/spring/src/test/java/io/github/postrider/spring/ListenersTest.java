@@ -18,9 +18,14 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.beans.factory.annotation.AutowiredAnnotationBeanPostProcessor;
+import org.springframework.beans.factory.annotation.Qualifier;
+import org.springframework.beans.factory.annotation.QualifierAnnotationAutowireCandidateResolver;
 import org.springframework.beans.factory.support.DefaultListableBeanFactory;
 import org.springframework.beans.factory.support.RootBeanDefinition;
+import org.springframework.context.event.EventListener;
 import org.springframework.scheduling.annotation.Async;
+import org.springframework.scheduling.config.TaskManagementConfigUtils;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.event.TransactionPhase;
@@ -36,12 +41,14 @@ class ListenersTest {
 
     record Unrelated() {}
 
+    record Forwarded() {}
+
     interface Publisher {
         void publish();
     }
 
     static class Writer implements Publisher {
-        @Autowired Outbox outbox;
+        @Autowired(required = false) Outbox outbox;
 
         @Override
         public void publish() {
@@ -65,7 +72,8 @@ class ListenersTest {
     static class AfterCommit {
         Outbox outbox;
         Writer writer;
-        Publisher publisher;
+        @Autowired List<Publisher> publishers;
+        AfterCommit self;
         TransactionTemplate template;
         Executor runner;
 
@@ -90,8 +98,35 @@ class ListenersTest {
         }
 
         @TransactionalEventListener
-        void refusedBean(Placed event) {
-            publisher.publish();
+        void refusedBeans(Placed event) {
+            publishers.forEach(Publisher::publish);
+        }
+
+        @TransactionalEventListener
+        void refusedWithoutItsProxy(Placed event) {
+            allowedOwnTransaction(event);
+        }
+
+        @TransactionalEventListener
+        void allowedThroughItsProxy(Placed event) {
+            self.allowedOwnTransaction(event);
+        }
+
+        @Async
+        @EventListener
+        void refusedInAnotherThread(Placed event) {
+            helper(event);
+        }
+
+        @Async
+        @EventListener
+        void allowedInAnotherThreadsTransaction(Placed event) {
+            writer.joining();
+        }
+
+        @EventListener
+        void allowedAtOnce(Placed event) {
+            helper(event);
         }
 
         @TransactionalEventListener
@@ -143,6 +178,20 @@ class ListenersTest {
         }
     }
 
+    static class Silent implements Publisher {
+        @Override
+        public void publish() {}
+    }
+
+    static class WithTheOtherBean {
+        @Autowired @Qualifier("Silent") Publisher publisher;
+
+        @TransactionalEventListener
+        void allowedOtherImplementation(Placed event) {
+            publisher.publish();
+        }
+    }
+
     static class Losing extends Writer {
         @TransactionalEventListener
         void on(Placed event) {
@@ -165,10 +214,15 @@ class ListenersTest {
 
         @TransactionalEventListener(phase = TransactionPhase.BEFORE_COMMIT)
         void on(Unrelated event) {}
+
+        @TransactionalEventListener(phase = TransactionPhase.BEFORE_COMMIT)
+        Placed on(Forwarded event) {
+            return new Placed("1");
+        }
     }
 
     static Stream<Method> listeners() {
-        return Stream.of(AfterCommit.class.getDeclaredMethods())
+        return Stream.of(AfterCommit.class, WithTheOtherBean.class).flatMap(it -> Stream.of(it.getDeclaredMethods()))
                 .filter(it -> it.getName().matches("(refused|allowed).*"));
     }
 
@@ -176,13 +230,19 @@ class ListenersTest {
     @MethodSource("listeners")
     void listenerAfterTheCommitNeedsATransactionOfItsOwn(Method listener) {
         var beans = new DefaultListableBeanFactory();
-        Stream.of(AfterCommit.class, Writer.class)
-                .forEach(type -> beans.registerBeanDefinition(type.getName(), new RootBeanDefinition(type)));
+        beans.setAutowireCandidateResolver(new QualifierAnnotationAutowireCandidateResolver());
+        var injection = new AutowiredAnnotationBeanPostProcessor();
+        injection.setBeanFactory(beans);
+        beans.addBeanPostProcessor(injection);
+        beans.registerSingleton(TaskManagementConfigUtils.ASYNC_ANNOTATION_PROCESSOR_BEAN_NAME, "enabled");
+        Stream.of(AfterCommit.class, WithTheOtherBean.class, Writer.class, Silent.class)
+                .forEach(type -> beans.registerBeanDefinition(type.getSimpleName(), new RootBeanDefinition(type)));
+        beans.preInstantiateSingletons();
         Throwable refusal = catchThrowable(() -> new WritingListeners(beans).supportsMethod(listener));
         if (listener.getName().startsWith("allowed")) {
             assertThat(refusal).isNull();
         } else {
-            assertThat(refusal).hasMessageContaining(listener.getName() + " calls the Outbox after");
+            assertThat(refusal).hasMessageContaining(listener.getName() + " calls the Outbox");
         }
     }
 
@@ -202,11 +262,12 @@ class ListenersTest {
                 "spring.kafka.listener.auto-startup=false")) {
             Consumer<Object> publish = service.context()::publishEvent;
             Runnable placed = () -> publish.accept(new Placed("1"));
-            for (Runnable late : List.of(placed, () -> catchThrowable(placed::run))) {
+            for (Runnable late : List.of(placed, () -> catchThrowable(placed::run),
+                    () -> publish.accept(new Forwarded()))) {
                 assertThatThrownBy(() -> service.inTransaction(() -> {
                     service.openAccount("lost");
                     publish.accept(new Chained(late));
-                })).hasMessageContaining("BeforeCommit.on would not write its event");
+                })).hasMessageContaining("its outbox event would be lost");
             }
             assertThatThrownBy(placed::run).hasMessageContaining("outside a transaction");
             assertThat(service.eventTypes()).isEmpty();

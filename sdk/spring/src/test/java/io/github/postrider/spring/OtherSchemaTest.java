@@ -15,6 +15,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 @Tag("wide")
 class OtherSchemaTest extends OnKafka {
@@ -55,13 +56,17 @@ class OtherSchemaTest extends OnKafka {
         await(() -> error().contains(advice));
     }
 
-    @Test
-    void testOnH2FollowsIt() {
-        try (var context = Service.run(false, List.of(Script.class), List.of("postrider.schema=order"))) {
+    @ParameterizedTest
+    @ValueSource(strings = {"", ";MODE=PostgreSQL;DATABASE_TO_LOWER=TRUE", ";CASE_INSENSITIVE_IDENTIFIERS=TRUE"})
+    void testOnH2FollowsItBesideFlywaysSchema(String mode) {
+        try (var context = Service.run(false, List.of(Script.class), List.of("postrider.schema=shop",
+                "spring.datasource.url=jdbc:h2:mem:" + topic + mode, "spring.flyway.enabled=true",
+                "spring.flyway.schemas=shop"))) {
             var onH2 = new Service(context, null);
             onH2.bean(Script.class).action = event -> {};
             onH2.inTransaction(() -> onH2.outbox().write("Order", "1", "Scripted", 1));
             assertThat(onH2.bean(TestEvents.class).deliver()).isOne();
+            assertThat(onH2.jdbc().update("DELETE FROM shop.outbox_events")).isOne();
         }
     }
 }
