@@ -55,6 +55,7 @@ def test_a_cancellation_commits_and_rolls_back_with_its_transaction(db):
     db.run_async(run)
 
 
+@wide
 @once_on("postgres", "mysql", "mariadb")
 def test_an_event_that_becomes_due_while_the_cancellation_waits_stays(db):
     waiting = "pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
@@ -95,6 +96,7 @@ def test_the_log_only_mode_of_a_real_relay_is_recognized_under_a_long_name(db):
         committed(db, lambda session: cancel_event(session, "e", table=table))
 
 
+@wide
 @once_on("postgres", "mysql", "mariadb")
 def test_a_mode_that_the_user_cannot_see_is_refused(db):
     user = db.url.database
@@ -112,6 +114,7 @@ def test_a_mode_that_the_user_cannot_see_is_refused(db):
         db.execute(f"DROP OWNED BY {user}" if db.server == "postgres" else "DO 0", f"DROP USER {user}")
 
 
+@wide
 @once_on("postgres", "mysql", "mariadb")
 @pytest.mark.parametrize("zone", [None, ZoneInfo("America/New_York"), ZoneInfo("Pacific/Auckland")])
 def test_a_mapped_table_needs_a_condition_and_follows_its_zone(db, zone):

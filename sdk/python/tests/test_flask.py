@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import flask
 import pytest
-from conftest import once_on, until
+from conftest import once_on, until, wide
 from flask_sqlalchemy import SQLAlchemy
 from shop import KEY, Note, effects, record
 from sqlalchemy import event
@@ -130,6 +130,7 @@ def test_a_teardown_that_commits_saves_nothing_of_a_failed_attempt(db, service):
         assert deliver(service.orm.session, handlers_of(handle)) == 2
 
 
+@wide
 @once_on("postgres")
 def test_requests_keep_their_own_sessions_beside_a_running_consumer(db, service, shop):
     def handle(session, given):
@@ -156,6 +157,7 @@ def test_requests_keep_their_own_sessions_beside_a_running_consumer(db, service,
         assert until(lambda: dead, "the dead letter") == ["shop"]
 
 
+@wide
 @once_on()
 def test_the_guides_service_keeps_its_index_equal_to_concurrently_changed_posts(db, monkeypatch):
     guide = (Path(__file__).parents[3] / "docs/start/python.md").read_text()

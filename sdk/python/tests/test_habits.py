@@ -7,7 +7,7 @@ from typing import Annotated
 
 import pytest
 import tenacity
-from conftest import ASYNC, SYNC, TIER, on, once_on
+from conftest import ASYNC, SYNC, TIER, on, once_on, wide
 from shop import KEY, Base, Effect, Note, effects, record
 from sqlalchemy import event, select, text
 from sqlalchemy.exc import IntegrityError
@@ -52,12 +52,15 @@ def test_closing_the_session_loses_nothing(db, close):
     assert effects(db) == ["e1", "second", "third"]
 
 
+@wide
 @on("postgres", every=False)
-@pytest.mark.parametrize("work", ["pending", "flushed", "statement", "committed", "read"])
+@pytest.mark.parametrize("work", ["pending", "flushed", "statement", "event", "committed", "read"])
 def test_changes_that_an_exception_has_cut_short_are_not_saved_by_catching_it(db, work):
     def fail(session):
         if work == "statement":
             session.execute(text("INSERT INTO effects (name) VALUES ('a')"))
+        elif work == "event":
+            write_event(session, "T", {}, **KEY)
         elif work != "read":
             session.add(Effect(name="a"))
         if work != "pending":
@@ -152,6 +155,7 @@ def test_a_decorator_may_consume_a_generator_but_not_hide_it(db):
     assert attempt(db, consuming) == "applied"
 
 
+@wide
 @on("postgres", "mysql", "mariadb", every=False)
 @pytest.mark.parametrize("setting", ["SET LOCAL search_path TO {}", "SET search_path TO {}", "SET LOCAL ROLE {}"])
 def test_the_inbox_does_not_depend_on_what_a_handler_sets(db, new_database, setting):

@@ -1,7 +1,7 @@
 """An event goes through the connection and schema of the changes beside it, or is refused."""
 
 import pytest
-from conftest import ASYNC, on, once_on
+from conftest import ASYNC, on, once_on, wide
 from shop import KEY, Base, Effect
 from sqlalchemy import Delete, MetaData, NullPool, Update, create_engine, insert, select, text
 from sqlalchemy.ext.asyncio import AsyncSession
@@ -61,6 +61,7 @@ def test_the_routing_session_of_sqlalchemys_manual_writes_to_the_primary(db, cha
     assert db.count("outbox_events") == 1
 
 
+@wide
 @once_on("postgres")
 @changes
 @pytest.mark.parametrize("has_default", [False, True])
@@ -153,6 +154,7 @@ def tenant(db, new_database):
     return "acme"
 
 
+@wide
 @once_on("postgres", "mysql")
 def test_each_tenant_of_a_schema_map_has_its_own_outbox(db, tenant):
     engine = db.create(Base.metadata).observer.execution_options(schema_translate_map={None: tenant})

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from conftest import on, once_on
+from conftest import on, once_on, wide
 from shop import KEY, Base
 from sqlalchemy import Column, Integer, MetaData, Table, create_mock_engine, inspect
 from sqlalchemy.orm import Session
@@ -148,6 +148,7 @@ def test_an_impossible_or_second_name_is_refused(name):
         add_tables(Base.metadata, outbox=name)
 
 
+@wide
 @pytest.mark.parametrize("files", [[], ["__init__.py"]])
 def test_a_directory_of_migrations_is_not_taken_for_alembic(tmp_path, files):
     (tmp_path / "alembic").mkdir()

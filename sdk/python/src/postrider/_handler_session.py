@@ -49,6 +49,10 @@ class HandlerSession(Session):
     def _postrider_close(self) -> None:
         super().close()
 
+    def connection(self, *args: Any, **kwargs: Any) -> Connection:  # noqa: ANN401
+        self._postrider_changed = True
+        return super().connection(*args, **kwargs)
+
     def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:  # noqa: ANN401
         clause = kwargs.get("clause")
         self._postrider_changed |= self._flushing or (clause is not None and not clause.is_select)

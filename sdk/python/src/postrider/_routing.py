@@ -36,6 +36,8 @@ def locate_for_test(session: Session) -> tuple[Connection, TableClause]:
 
 
 def _binds_of_changes(session: Session) -> set[Bind]:
+    if _has_one_bind(session):
+        return {session.get_bind()}
     if choose := session.connection_callable:  # A ShardedSession chooses by the object.
         for item in _pending(session):
             choose(inspect(item).mapper, item)
@@ -61,6 +63,15 @@ def _binds_of_changes(session: Session) -> set[Bind]:
     if homes.isdisjoint(opened):
         raise RuntimeError(f"the transaction has used only databases without the outbox; if that is meant, {_CHOOSE}")
     return homes.intersection(opened)
+
+
+def _has_one_bind(session: Session) -> bool:
+    """This spares most sessions a look at every model."""
+    chooser = getattr(session.get_bind, "__module__", None)
+    if chooser == "flask_sqlalchemy.session":
+        return list(vars(session)["_db"].engines) == [None]
+    # SQLAlchemy 2.0 keeps the binds private.
+    return chooser == Session.__module__ and not vars(session).get("binds", vars(session).get("_Session__binds", True))
 
 
 def _choose(session: Session, binds: set[Bind], table: str | None) -> tuple[Connection, TableClause]:

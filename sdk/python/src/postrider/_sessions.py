@@ -90,6 +90,7 @@ class Sessions:
             session.begin()
             # Joining now also covers a handler that names the engine in bind_arguments.
             session.connection(bind_arguments={"bind": connection})
+            session._postrider_changed = False
             transaction = connection.get_nested_transaction() or connection.get_transaction()
             try:
                 self._call(entry, for_handler, given)
