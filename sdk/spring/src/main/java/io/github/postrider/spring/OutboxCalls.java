@@ -18,9 +18,9 @@ import org.springframework.asm.Handle;
 import org.springframework.asm.MethodVisitor;
 import org.springframework.asm.SpringAsmInfo;
 import org.springframework.asm.Type;
-import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
-import org.springframework.scheduling.config.TaskManagementConfigUtils;
+import org.springframework.scheduling.annotation.AbstractAsyncConfiguration;
+import org.springframework.scheduling.annotation.AsyncAnnotationBeanPostProcessor;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.util.ClassUtils;
@@ -74,9 +74,10 @@ final class OutboxCalls {
     }
 
     /** Without EnableAsync, Spring ignores the annotation. */
-    static boolean leavesThread(Class<?> type, Method method, BeanFactory beans) {
+    static boolean leavesThread(Class<?> type, Method method, ConfigurableListableBeanFactory beans) {
         return HandlerTransaction.isAsync(type, method)
-                && beans.containsBean(TaskManagementConfigUtils.ASYNC_ANNOTATION_PROCESSOR_BEAN_NAME);
+                && Stream.of(AbstractAsyncConfiguration.class, AsyncAnnotationBeanPostProcessor.class)
+                        .anyMatch(enabler -> beans.getBeanNamesForType(enabler, true, false).length > 0);
     }
 
     private boolean enter(Class<?> type, Method method, State state) {

@@ -65,7 +65,12 @@ record PostriderProperties(
             boolean continueOnLoss,
             Start start,
             Integer concurrency,
-            String keyFile) {}
+            String keyFile) {
+        /** Spring calls this for a plain value, such as the relay's POSTRIDER_CONSUMERS_GROUPS, which is no group. */
+        public static Further valueOf(String ignored) {
+            return null;
+        }
+    }
 
     PostriderProperties {
         Assert.isTrue((group == null) == topics.isEmpty(), "set both postrider.group and postrider.topics, or neither");

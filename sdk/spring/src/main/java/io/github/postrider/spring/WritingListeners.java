@@ -71,8 +71,9 @@ final class WritingListeners implements EventListenerFactory, Ordered {
                         log.warn("{}; if it leads to the Outbox, make it a plain @EventListener", skipped);
                     }
                 }
-                if (needsTransaction && !TransactionSynchronizationManager.isActualTransactionActive()
-                        && shouldHandle(event)) {
+                boolean inTransaction = TransactionSynchronizationManager.isActualTransactionActive()
+                        && TransactionSynchronizationManager.isSynchronizationActive();
+                if (needsTransaction && !inTransaction && shouldHandle(event)) {
                     throw new IllegalTransactionStateException(nameOf(method) + " would not write its event, which "
                             + "was published outside a transaction; publish it from a @Transactional method");
                 }

@@ -20,9 +20,11 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.source.MapConfigurationPropertySource;
 import org.springframework.context.event.EventListener;
+import org.springframework.core.env.SystemEnvironmentPropertySource;
 
 @Tag("wide")
 class GroupsTest extends OnKafka {
@@ -94,6 +96,20 @@ class GroupsTest extends OnKafka {
                         "continueOnLoss")
                 .containsExactly("b.c", Duration.ofMinutes(1), Duration.ofSeconds(5), OnFailure.DEAD_LETTER, Set.of(),
                         null, false);
+    }
+
+    @Test
+    void relaysVariablesInTheSameEnvironmentAreNoGroups() {
+        var variables = new SystemEnvironmentPropertySource("systemEnvironment", Map.of(
+                "POSTRIDER_CONSUMERS_GROUPS", "points,audit", "POSTRIDER_CONSUMERS_MAX_DELAY", "5m",
+                "POSTRIDER_SCHEMA_REGISTRY_USER", "relay", "POSTRIDER_CONSUMERS_AUDIT_TOPICS", "events"));
+        try (var context = new SpringApplicationBuilder(Service.Plain.class)
+                .properties(Service.WITHOUT_JPA, "spring.flyway.enabled=false",
+                        "spring.data.jpa.repositories.enabled=false")
+                .initializers(it -> it.getEnvironment().getPropertySources().addFirst(variables)).run()) {
+            assertThat(context.getBean(Groups.class).inUse()).extracting(it -> it.settings.group())
+                    .containsExactly("audit");
+        }
     }
 
     @ParameterizedTest

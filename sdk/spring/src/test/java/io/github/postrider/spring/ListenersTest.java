@@ -25,7 +25,7 @@ import org.springframework.beans.factory.support.DefaultListableBeanFactory;
 import org.springframework.beans.factory.support.RootBeanDefinition;
 import org.springframework.context.event.EventListener;
 import org.springframework.scheduling.annotation.Async;
-import org.springframework.scheduling.config.TaskManagementConfigUtils;
+import org.springframework.scheduling.annotation.AsyncAnnotationBeanPostProcessor;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.event.TransactionPhase;
@@ -234,7 +234,7 @@ class ListenersTest {
         var injection = new AutowiredAnnotationBeanPostProcessor();
         injection.setBeanFactory(beans);
         beans.addBeanPostProcessor(injection);
-        beans.registerSingleton(TaskManagementConfigUtils.ASYNC_ANNOTATION_PROCESSOR_BEAN_NAME, "enabled");
+        beans.registerSingleton("async", new AsyncAnnotationBeanPostProcessor());
         Stream.of(AfterCommit.class, WithTheOtherBean.class, Writer.class, Silent.class)
                 .forEach(type -> beans.registerBeanDefinition(type.getSimpleName(), new RootBeanDefinition(type)));
         beans.preInstantiateSingletons();
