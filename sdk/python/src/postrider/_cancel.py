@@ -15,7 +15,7 @@ from ._arguments import async_session, is_after_flush, sync_session
 from ._database import require_transaction
 from ._errors import error_code
 from ._fields import check_names
-from ._names import quoted
+from ._names import for_text, quoted
 from ._outbox_table import OutboxTable, describe
 from ._routing import locate
 
@@ -70,7 +70,7 @@ def cancel_event(
 
     in_time, row = _not_due(target, time_zone), {"id": str(event_id)}
     # CASE hides these columns from the planner, whose search of their indexes would lock ranges of other writers.
-    condition = f"CASE WHEN ({_literal(untried or _UNTRIED)}) AND {in_time} THEN 1 ELSE 0 END = 1"
+    condition = f"CASE WHEN ({for_text(untried or _UNTRIED)}) AND {in_time} THEN 1 ELSE 0 END = 1"
     cancelable = f"FROM {_name(target, outbox.schema, outbox.name)} WHERE event_id = :id AND {condition}"
     if target.database == "postgres":
         with connection.begin_nested() as savepoint:  # It undoes a deletion that came too late, or an error.
@@ -151,9 +151,4 @@ def _rule_out_log_only(connection: Connection, outbox: TableClause, table: Outbo
 
 
 def _name(table: OutboxTable, schema: str | None, name: str) -> str:
-    return _literal(quoted(table.database, schema, name))
-
-
-def _literal(sql: str) -> str:
-    """Keeps text() from taking a colon for a parameter."""
-    return sql.replace(":", r"\:")
+    return for_text(quoted(table.database, schema, name))

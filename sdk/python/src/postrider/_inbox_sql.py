@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from sqlalchemy import Connection, CursorResult, Engine, TextClause, text
 
 from ._database import database_of
-from ._names import quoted
+from ._names import for_text, quoted
 
 _POSTGRES = text("""SELECT nspname FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid
     WHERE pg_class.oid = to_regclass('inbox_events')""")
@@ -26,7 +26,7 @@ def find_schema(connection: Connection) -> None:
         with connection.begin():
             schema = connection.scalar(_POSTGRES if database == "postgres" else text("SELECT DATABASE()"))
         if schema:
-            _SCHEMAS[connection.engine] = quoted(database, schema).replace(":", r"\:") + "."
+            _SCHEMAS[connection.engine] = for_text(quoted(database, schema)) + "."
 
 
 def run(

@@ -33,3 +33,8 @@ def quoted(database: Database, *parts: str | None) -> str:
     """Unlike SQLAlchemy's preparer, this leaves a percent sign for the statement to escape."""
     mark = "`" if database in ("mysql", "mariadb") else '"'
     return ".".join(mark + part.replace(mark, mark * 2) + mark for part in parts if part)
+
+
+def for_text(sql: str) -> str:
+    """Keeps text() from taking a colon for a parameter."""
+    return sql.replace(":", r"\:")

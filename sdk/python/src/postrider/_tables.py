@@ -8,7 +8,7 @@ from sqlalchemy.schema import CreateTable
 
 from . import _schema
 from ._database import database_of, skipping
-from ._names import DECLARED, DEFAULT_OUTBOX, declared_for, outbox_on
+from ._names import DECLARED, DEFAULT_OUTBOX, declared_for, for_text, outbox_on
 
 # This key of Table.info marks a stand-in, and names its part.
 STAND_IN = "postrider"
@@ -75,7 +75,7 @@ def _drop(stand_in: Table, connection: Connection, **_: object) -> None:
     for name in _schema.TABLES[part][1:]:
         connection.execute(_schema.ddl(_schema.relocated(f"DROP TABLE IF EXISTS {name}", database, place)))
     if isinstance(connection, Connection) and inspect(connection).has_table(_schema.VERSION_TABLE, place.schema):
-        table = _schema.relocated(_schema.VERSION_TABLE, database, place).replace(":", r"\:")
+        table = for_text(_schema.relocated(_schema.VERSION_TABLE, database, place))
         versions = ", ".join(map(str, _schema.files_of(database, part)))
         connection.execute(text(f"DELETE FROM {table} WHERE version IN ({versions})"))
         if not connection.scalar(text(f"SELECT count(*) FROM {table}")):

@@ -17,7 +17,7 @@ from ._database import database_of, stored_time
 from ._errors import RejectedError
 from ._handlers import Handlers
 from ._inbox import APPLIED, Inbox
-from ._names import quoted
+from ._names import for_text, quoted
 from ._record import Record
 from ._routing import locate_for_test
 from ._scoped import current_flask, is_scoped_by_context
@@ -115,7 +115,7 @@ def _select(
     connection: Connection, outbox: TableClause, condition: str, values: Mapping[str, object], order: str = "id"
 ) -> Sequence[Any]:
     database = database_of(connection.dialect)
-    name = quoted(database, outbox.schema, outbox.name).replace(":", r"\:")
+    name = for_text(quoted(database, outbox.schema, outbox.name))
     query = _EVENTS.format(_JSON_TEXT if database == "postgres" else "NULL", name, condition, order)
     return connection.execute(text(query), values).all()
 
