@@ -76,3 +76,29 @@ func TestConsumer_AHandlerThatEndsItsTransaction(t *testing.T) {
 		require.NoError(t, r.Ready())
 	}
 }
+
+func TestConsumer_DoesNotDependOnWhatAHandlerSetsForItsTransaction(t *testing.T) {
+	t.Parallel()
+	for name, batch := range map[string]int{"one": 1, "batches": 100} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := mixed(t, servers[0], 1)
+			w.produce(w.events(0, 0, 10, "a", "b")...)
+			w.start(func(o *consumer.Options) {
+				o.Batch = batch
+				o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+					if _, err := tx.ExecContext(ctx, "RESET ROLE; SET LOCAL search_path TO DEFAULT"); err != nil {
+						return err
+					}
+					if err := w.apply(ctx, tx, e); err != nil {
+						return err
+					}
+					_, err := tx.ExecContext(ctx, "SET LOCAL search_path TO tenant; SET LOCAL ROLE pg_monitor")
+					return err
+				}
+			})
+			w.await("end", func() bool { return w.committed(w.topic, 0) == 10 })
+			require.Len(t, w.effects(""), 10)
+		})
+	}
+}
