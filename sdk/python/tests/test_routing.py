@@ -190,3 +190,19 @@ def test_a_placeholder_schema_is_refused_only_if_it_hides_an_outbox(db, tenant):
             write(session)
         write(session, table="tenant.outbox_events")
     assert (db.count("outbox_events"), db.count("acme.outbox_events")) == (1, 1)
+
+
+@once_on("sqlite")
+def test_tables_without_models_have_binds_too(db, other):
+    DECLARED.clear()
+    add_tables(metadata := MetaData())
+    effects, reports = Effect.__table__.to_metadata(metadata), Report.__table__.to_metadata(MetaData())
+    binds = {effects: db.observer, reports: other.observer}
+    with Session(other.create().observer, binds=binds) as session:
+        session.execute(insert(reports).values(id=1))
+        with pytest.raises(RuntimeError, match="bind"):
+            write(session)
+        session.execute(insert(effects).values(name="a"))
+        write(session)
+        session.commit()
+    assert (db.count("outbox_events"), other.count("outbox_events")) == (1, 0)

@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 from itertools import chain
 from typing import Any
 
-from sqlalchemy import Connection, Engine, MetaData, TableClause, inspect
+from sqlalchemy import Connection, Engine, MetaData, Table, TableClause, inspect
 from sqlalchemy.exc import UnboundExecutionError
 from sqlalchemy.orm import Mapper, Session
 from sqlalchemy.orm.mapper import _all_registries
@@ -36,8 +36,8 @@ def locate_for_test(session: Session) -> tuple[Connection, TableClause]:
 
 
 def _binds_of_changes(session: Session) -> set[Bind]:
-    if _has_one_bind(session):
-        return {session.get_bind()}
+    if len(configured := _configured(session)) == 1:  # This spares most sessions a look at every model.
+        return configured
     if choose := session.connection_callable:  # A ShardedSession chooses by the object.
         for item in _pending(session):
             choose(inspect(item).mapper, item)
@@ -50,7 +50,7 @@ def _binds_of_changes(session: Session) -> set[Bind]:
         if len({bind.engine for bind in used}) == 1 and next(_changes(session), None) is not None:
             return {used.pop()}
         homes = _homes(session) or {_default(session)}
-        writers = homes | _known_binds(session, _mappers())
+        writers = homes | _known_binds(session, _mappers()) | (configured - {session.bind})
         with suppress(UnboundExecutionError):
             writers.add(_default(session))
         if len(writers) == 1:  # Any other connection leads to a replica.
@@ -65,13 +65,13 @@ def _binds_of_changes(session: Session) -> set[Bind]:
     return homes.intersection(opened)
 
 
-def _has_one_bind(session: Session) -> bool:
-    """This spares most sessions a look at every model."""
-    chooser = getattr(session.get_bind, "__module__", None)
-    if chooser == "flask_sqlalchemy.session":
-        return list(vars(session)["_db"].engines) == [None]
-    # SQLAlchemy 2.0 keeps the binds private.
-    return chooser == Session.__module__ and not vars(session).get("binds", vars(session).get("_Session__binds", True))
+def _configured(session: Session) -> set[Bind]:
+    """Returns the binds that the session was given, unless it chooses in its own way, where some may be replicas."""
+    if getattr(session.get_bind, "__module__", None) not in (Session.__module__, "flask_sqlalchemy.session"):
+        return set()
+    own = vars(session)  # SQLAlchemy 2.0 and Flask-SQLAlchemy keep them private.
+    binds = getattr(own.get("_db"), "engines", None) or own.get("binds") or own.get("_Session__binds") or {}
+    return {*binds.values(), *filter(None, [session.bind])}
 
 
 def _choose(session: Session, binds: set[Bind], table: str | None) -> tuple[Connection, TableClause]:
@@ -141,14 +141,16 @@ def _default(session: Session) -> Bind:
 def _homes(session: Session) -> set[Bind]:
     """Returns the binds of the models that add_tables has put an outbox beside."""
     beside = set[MetaData]().union(*DECLARED.values())
-    return _known_binds(session, (mapper for mapper in _mappers() if _metadata(mapper) in beside))
+    mappers = [mapper for mapper in _mappers() if _metadata(mapper) in beside]
+    unmapped = (table for metadata in beside - set(map(_metadata, mappers)) for table in metadata.tables.values())
+    return _known_binds(session, [*mappers, *(table for table in unmapped if table.columns)])
 
 
-def _known_binds(session: Session, mappers: Iterable[Mapper[Any]]) -> set[Bind]:
+def _known_binds(session: Session, models: Iterable[Mapper[Any] | Table]) -> set[Bind]:
     found = set()
-    for mapper in mappers:
+    for model in models:
         with suppress(Exception):  # The process can have models that this session does not serve.
-            found.add(session.get_bind(mapper))
+            found.add(session.get_bind(model) if isinstance(model, Mapper) else session.get_bind(clause=model.insert()))
     return found
 
 
