@@ -6,8 +6,8 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
+from functools import partial
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Protocol, TypeVar, overload
 
 from sqlalchemy.orm import Session
 
@@ -46,14 +46,10 @@ class Event(Generic[Payload]):
     attempt: int = 1  # A restart, a rebalance or a replay begins again at 1.
 
 
-@dataclass(frozen=True)
-class Entry:
+class Entry(NamedTuple):
     decoder: Decoder
     handler: Handler
-
-    @cached_property
-    def session_class(self) -> type | None:
-        return session_class_of(self.handler)
+    session_class: type | None
 
 
 class _Decorator(Protocol[Payload]):
@@ -85,7 +81,7 @@ class Handlers:
         decoder = Decoder(model)
 
         def register(handler: Any) -> Any:  # noqa: ANN401 - _Decorator has the types.
-            self._add(event_type, Entry(decoder, handler))
+            self._add(event_type, Entry(decoder, handler, session_class_of(handler)))
             return handler
 
         return register
