@@ -94,8 +94,10 @@ def _compare(context: AutogenContext, upgrade: UpgradeOps, _: object) -> None:
     if not (scripts := context.migration_context.script):
         return
     names = [table.fullname for table in stand_ins if table.info[STAND_IN] == "outbox"]
-    missing = [name for name in names if "outbox" not in _parts_in_revisions(scripts, name)]
-    inbox = len(names) < len(stand_ins) and "inbox" not in _parts_in_revisions(scripts, DEFAULT_OUTBOX)
+    created = set(_parts_in_revisions(scripts))
+    # A name that is computed, as in a loop over tenants, can be any.
+    missing = [name for name in names if created.isdisjoint({("outbox", name), ("outbox", None)})]
+    inbox = len(names) < len(stand_ins) and ("inbox", None) not in created
     if inbox and len(missing) == 1:
         upgrade.ops.insert(0, _CreateTables(None, missing[0]))
     else:
@@ -139,8 +141,8 @@ def _added_by_relays(names: set[str]) -> Iterator[str]:
             yield name.removesuffix("_state")
 
 
-def _parts_in_revisions(scripts: ScriptDirectory, outbox: str) -> Iterator[_schema.Part]:
-    """Returns the parts that some revision brings up to the current version."""
+def _parts_in_revisions(scripts: ScriptDirectory) -> Iterator[tuple[_schema.Part, str | None]]:
+    """Returns the parts that some revision brings up to the current version, with an outbox's name if it is literal."""
     for revision in scripts.walk_revisions():
         for call in ast.walk(ast.parse(Path(revision.path).read_bytes())):
             if isinstance(call, ast.Call) and ast.unparse(call.func).rpartition(".")[2] == _FUNCTION:
@@ -149,7 +151,6 @@ def _parts_in_revisions(scripts: ScriptDirectory, outbox: str) -> Iterator[_sche
                 if (given.get("version") or _schema.VERSION) < _schema.VERSION:
                     continue
                 if given.get("only") != "outbox":
-                    yield "inbox"
-                # A name that is computed, as in a loop over tenants, can be any.
-                if given.get("only") != "inbox" and given.get("outbox", DEFAULT_OUTBOX) in (outbox, None):
-                    yield "outbox"
+                    yield "inbox", None
+                if given.get("only") != "inbox":
+                    yield "outbox", given.get("outbox", DEFAULT_OUTBOX)

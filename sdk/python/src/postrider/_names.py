@@ -13,6 +13,10 @@ DEFAULT_OUTBOX = "outbox_events"
 DECLARED: dict[str, WeakSet[MetaData]] = {}
 
 
+def outbox_names() -> list[str]:
+    return list(DECLARED) or [DEFAULT_OUTBOX]
+
+
 def declared_for(metadata: MetaData) -> str | None:
     return next((name for name, all_of_them in DECLARED.items() if metadata in all_of_them), None)
 

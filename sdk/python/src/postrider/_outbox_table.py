@@ -8,7 +8,7 @@ import sqlalchemy
 from sqlalchemy import Connection, text
 
 from ._database import Database, database_of
-from ._names import DECLARED, DEFAULT_OUTBOX, outbox_on, quoted
+from ._names import outbox_names, outbox_on, quoted
 
 _OWN_COLUMNS = frozenset(
     {"id", "event_id", "aggregate_type", "aggregate_id", "event_type", "topic", "message_key", "payload", "headers"}
@@ -43,6 +43,10 @@ class OutboxTable:
     is_own: bool  # It is Postrider's table, under any name.
     takes_headers: bool
 
+    def unknown(self, columns: Iterable[str]) -> str | None:
+        """Returns the first of these columns that the table lacks. A missing table lacks none."""
+        return next((column for column in columns if self.types and column.lower() not in self.types), None)
+
     def length(self, column: str) -> int | None:
         """Returns the most characters that a column takes, if it has a limit."""
         if self.is_own:
@@ -75,21 +79,19 @@ def describe(connection: Connection, table: sqlalchemy.TableClause) -> OutboxTab
 
 def require_columns(connection: Connection, table: sqlalchemy.TableClause, names: Iterable[str]) -> None:
     """On PostgreSQL, an INSERT with an unknown column would abort the caller's transaction."""
-    for is_fresh in (False, True):
-        known = describe(connection, table).types
-        if not (unknown := [name for name in names if known and name.lower() not in known]):
-            return
-        if not is_fresh:  # A migration may have added it.
-            connection.info["postrider_tables"].clear()
-    raise TypeError(
-        f"{unknown[0]} is not a column of {table.fullname} that this user may write; check its spelling. "
-        "write_event also takes event_id, topic, message_key, headers and not_before"
-    )
+    if describe(connection, table).unknown(names) is None:
+        return
+    connection.info["postrider_tables"].clear()  # A migration may have added it.
+    if (unknown := describe(connection, table).unknown(names)) is not None:
+        raise TypeError(
+            f"{unknown} is not a column of {table.fullname} that this user may write; check its spelling. "
+            "write_event also takes event_id, topic, message_key, headers and not_before"
+        )
 
 
 def describe_ahead(connection: Connection) -> None:
     """Asks before a handler's transaction, whose snapshot MySQL's catalog would start when the handler writes."""
     if database_of(connection.dialect) == "mysql" and "postrider_tables" not in connection.info:
         with connection.begin():
-            for name in list(DECLARED) or [DEFAULT_OUTBOX]:
+            for name in outbox_names():
                 describe(connection, outbox_on(connection, name))

@@ -12,7 +12,7 @@ from sqlalchemy.exc import UnboundExecutionError
 from sqlalchemy.orm import Mapper, Session
 from sqlalchemy.orm.mapper import _all_registries
 
-from ._names import DECLARED, DEFAULT_OUTBOX, outbox_on, translations
+from ._names import DECLARED, DEFAULT_OUTBOX, outbox_names, outbox_on, translations
 from ._outbox_table import describe
 
 Bind = Engine | Connection
@@ -76,7 +76,7 @@ def _configured(session: Session) -> set[Bind]:
 
 def _choose(session: Session, binds: set[Bind], table: str | None) -> tuple[Connection, TableClause]:
     connections = {session.connection(bind_arguments={"bind": bind}) for bind in binds}
-    names = [table] if table else list(DECLARED) or [DEFAULT_OUTBOX]
+    names = [table] if table else outbox_names()
     if len(names) > 1:
         changed = {_metadata(mapper) for mapper in {inspect(item).mapper for item in _changes(session)}}
         names = [name for name in names if not changed.isdisjoint(DECLARED[name])] or names
