@@ -101,7 +101,7 @@ func TestTracing_Failure(t *testing.T) {
 		span, _ := spans(t, Tracing{}, event(), err)
 		require.Equal(t, codes.Error, span.Status.Code)
 		require.Contains(t, span.Attributes, attribute.String("error.type", want))
-		require.NotContains(t, fmt.Sprintf("%+v", span), "4111")
+		require.NotContains(t, fmt.Sprintf("%+v", span), "card")
 	}
 }
 
