@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -31,7 +30,7 @@ type database struct {
 	dir   string   // of the SQLite file
 }
 
-// createDatabase takes a normalized URL, or an empty one for SQLite in the temporary directory.
+// createDatabase takes a URL, or an empty one for SQLite in the temporary directory.
 func createDatabase(ctx context.Context, rawURL, name string, withOutbox bool) (_ *database, err error) {
 	d := &database{tables: tables{URL: rawURL, Orders: name + "_orders", Outbox: name + "_events"}}
 	defer func() {
@@ -51,7 +50,7 @@ func createDatabase(ctx context.Context, rawURL, name string, withOutbox bool) (
 			return nil, err
 		}
 	}
-	if d.db, err = app.OpenDatabase(ctx, d.URL, app.CreateFile); err != nil {
+	if d.db, err = openDatabase(ctx, d.URL); err != nil {
 		return nil, err
 	}
 	if err := d.createTables(ctx, name, withOutbox); err != nil {

@@ -18,10 +18,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/demo/broker"
 )
 
 const (
@@ -61,9 +59,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, "dualwrite:", err)
-		if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupUsage {
-			return exitUsage // such as a URL parameter that only the driver can check
-		}
 		return exitFailure
 	}
 	return 0
@@ -72,12 +67,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 // runTrials runs the strategies concurrently, since they mostly wait for faults to end. The first error stops all.
 func runTrials(ctx context.Context, o options, stderr io.Writer) ([]result, error) {
 	if len(o.brokers) == 0 {
-		kafka, err := broker.Start(ctx, broker.Options{})
+		kafka, err := kfake.NewCluster(kfake.NumBrokers(1))
 		if err != nil {
 			return nil, err
 		}
 		defer kafka.Close()
-		o.brokers = []string{kafka.Addr()}
+		o.brokers = kafka.ListenAddrs()
 	}
 	admin, err := connectKafka(ctx, o.brokers)
 	if err != nil {

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/postrider/postrider/relay/config"
 )
 
 // maxOrders keeps a run within a minute.
@@ -21,7 +19,7 @@ type options struct {
 	faults     []faultKind
 	seed       uint64
 	orders     int
-	database   string   // normalized; empty for a temporary SQLite file
+	database   string   // empty for a temporary SQLite file
 	brokers    []string // empty for the in-process broker
 	strategies []strategy
 }
@@ -57,8 +55,10 @@ func parseOptions(args []string, help io.Writer) (o options, err error) {
 	if least := max(1, len(requiredFaults(o.faults))); o.orders < least || o.orders > maxOrders {
 		return o, fmt.Errorf("-orders: %d is out of range for -faults %s\nuse %d to %d", o.orders, *faults, least, maxOrders)
 	}
-	if o.database, err = parseDatabase(*database); err != nil {
-		return o, err
+	if o.database = *database; o.database != "" {
+		if _, _, err := dataSource(o.database); err != nil {
+			return o, fmt.Errorf("-database: %w", err)
+		}
 	}
 	if o.brokers, err = parseBrokers(*brokers); err != nil {
 		return o, err
@@ -84,18 +84,6 @@ func parseFaults(list string) ([]faultKind, error) {
 		kinds = append(kinds, kind)
 	}
 	return kinds, nil
-}
-
-// parseDatabase accepts what postrider does, including JDBC URLs and Go MySQL DSNs.
-func parseDatabase(raw string) (string, error) {
-	if raw == "" {
-		return "", nil
-	}
-	loaded, err := config.Load(config.Options{Flags: []config.Flag{{Name: "-database", Key: "database.url", Value: raw}}})
-	if err != nil {
-		return "", err
-	}
-	return loaded.DatabaseURL(), nil
 }
 
 func parseBrokers(list string) (brokers []string, _ error) {

@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/postrider/postrider/relay/app"
 )
 
 func server(t *testing.T, variable string) string {
@@ -49,7 +47,7 @@ func requireNothingLeft(t *testing.T, stderr, url, countObjects, kafka string) {
 	prefix := regexp.MustCompile(`dualwrite_[a-z0-9]+`).FindString(stderr)
 	require.NotEmpty(t, prefix)
 
-	db, err := app.OpenDatabase(t.Context(), url, app.ExistingFile)
+	db, err := openDatabase(t.Context(), url)
 	require.NoError(t, err)
 	defer db.Close()
 	var objects int

@@ -7,7 +7,6 @@ import (
 	"log"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/app"
 )
 
 // creditLimit is the highest amount that the orders table accepts.
@@ -40,7 +39,7 @@ func runService(ctx context.Context, c childConfig, p *parent) error {
 	if err != nil {
 		return err
 	}
-	db, err := app.OpenDatabase(ctx, c.Tables.URL, app.ExistingFile)
+	db, err := openDatabase(ctx, c.Tables.URL)
 	if err != nil {
 		return err
 	}

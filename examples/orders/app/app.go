@@ -14,12 +14,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/examples/orders/broker"
 	"github.com/postrider/postrider/examples/orders/database"
 	"github.com/postrider/postrider/examples/orders/downstream"
 	"github.com/postrider/postrider/examples/orders/event"
 	"github.com/postrider/postrider/examples/orders/shop"
 	"github.com/postrider/postrider/examples/orders/stage"
-	"github.com/postrider/postrider/relay/demo/broker"
 )
 
 // Options say where things are. The zero value embeds everything.
@@ -116,10 +116,10 @@ func All(ctx context.Context, o Options) error {
 	}
 	var embedded *broker.Broker
 	if o.Kafka == "" {
-		if embedded, err = broker.Start(ctx, broker.Options{Listen: o.KafkaListen, Dir: set.Directory() + "/kafka"}); err != nil {
+		if embedded, err = broker.Start(ctx, o.KafkaListen, set.Directory()+"/kafka"); err != nil {
 			return err
 		}
-		defer embedded.Close()
+		defer embedded.Stop()
 		o.carrier = &carrier{}
 		o.Kafka = embedded.Addr()
 	}

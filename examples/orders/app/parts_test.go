@@ -2,27 +2,27 @@ package app_test
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/examples/orders/app"
+	"github.com/postrider/postrider/examples/orders/broker"
 	"github.com/postrider/postrider/examples/orders/databasetest"
 	"github.com/postrider/postrider/examples/orders/downstream"
 	"github.com/postrider/postrider/examples/orders/shop"
 	"github.com/postrider/postrider/examples/orders/stage"
-	relay "github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/demo/broker"
 )
 
 // TestParts_ByThemselves runs the order service, each service behind it and the relay as the processes that they
 // would be, with nothing in common but where databases and Kafka are.
 func TestParts_ByThemselves(t *testing.T) {
 	t.Parallel()
-	b, err := broker.Start(t.Context(), broker.Options{})
+	b, err := broker.Start(t.Context(), "", t.TempDir())
 	require.NoError(t, err)
-	defer b.Close()
+	defer b.Stop()
 	o := app.Options{DatabaseURL: "sqlite:" + t.TempDir(), Kafka: b.Addr(), Topic: "order-events", Listen: "127.0.0.1:0"}
 	ctx, stop := context.WithCancel(t.Context())
 	var parts sync.WaitGroup
@@ -47,11 +47,11 @@ func TestParts_ByThemselves(t *testing.T) {
 	e.place(12)
 	require.Equal(t, 0, e.effects()["points"], "nobody has sent an event")
 
-	cfg, err := stage.Relay(2, map[string]string{
+	embedded, err := stage.Relay(2, map[string]string{
 		"database.url": o.DatabaseURL + "/orders.db", "kafka.bootstrap.servers": b.Addr(), "http.listen": "off",
-	})
+	}, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	run("relay", func() error { return relay.Run(ctx, relay.Options{Config: cfg}) })
+	run("relay", func() error { return embedded.Run(ctx) })
 	e.settled()
 	stop()
 	parts.Wait()
@@ -60,9 +60,9 @@ func TestParts_ByThemselves(t *testing.T) {
 // TestAll_WithoutRelay leaves the relay to somebody else, who does not come.
 func TestAll_WithoutRelay(t *testing.T) {
 	t.Parallel()
-	b, err := broker.Start(t.Context(), broker.Options{})
+	b, err := broker.Start(t.Context(), "", t.TempDir())
 	require.NoError(t, err)
-	defer b.Close()
+	defer b.Stop()
 	o := app.Options{DatabaseURL: "sqlite:" + t.TempDir(), Kafka: b.Addr(), Topic: "order-events", NoRelay: true}
 	e := start(t, o)
 	e.place(10)

@@ -8,7 +8,6 @@ import (
 	"github.com/postrider/postrider/examples/orders/shop"
 	"github.com/postrider/postrider/examples/orders/stage"
 	"github.com/postrider/postrider/outbox"
-	relay "github.com/postrider/postrider/relay/app"
 )
 
 // relay runs what `postrider run` runs, on the order service's database, until ctx ends.
@@ -30,11 +29,11 @@ func (o Options) relay(ctx context.Context, set *database.Set) error {
 	if db.Dialect == outbox.SQLite {
 		settings["relay.source"] = "poll"
 	}
-	cfg, err := stage.Relay(o.Stage, settings)
+	relay, err := stage.Relay(o.Stage, settings, o.Logger)
 	if err != nil {
 		return err
 	}
-	if err := relay.Run(ctx, relay.Options{Config: cfg, Logger: o.Logger, Version: "example"}); err != nil {
+	if err := relay.Run(ctx); err != nil {
 		return o.stopped("relay", fmt.Errorf("run the relay: %w", err))
 	}
 	return nil

@@ -4,10 +4,10 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/postrider/postrider/examples/orders/broker"
 	"github.com/postrider/postrider/examples/orders/database"
 	"github.com/postrider/postrider/examples/orders/downstream"
 	"github.com/postrider/postrider/examples/orders/shop"
-	"github.com/postrider/postrider/relay/demo/broker"
 )
 
 // routes adds to the shop's own:

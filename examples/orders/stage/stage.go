@@ -5,13 +5,16 @@ package stage
 import (
 	"bytes"
 	"embed"
+	"encoding/json"
 	"fmt"
+	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/goccy/go-yaml"
 
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/app"
 )
 
 //go:embed 1-minimal 2-reliable 3-throughput
@@ -48,21 +51,24 @@ func Read(number int) (Consumers, error) {
 	return c, nil
 }
 
-// Relay returns the configuration of a stage's relay with settings over it, by key: "database.url".
-func Relay(number int, settings map[string]string) (*config.Config, error) {
+// Relay returns a stage's relay, with settings over those of its file. A service would name the file in EmbedOptions.File, but
+// these files are inside the binary, so each section becomes a setting.
+func Relay(number int, settings map[string]string, log *slog.Logger) (*app.Embedded, error) {
 	text, err := read(number, "relay.yaml")
 	if err != nil {
 		return nil, err
 	}
-	o := config.Options{File: "-", Stdin: bytes.NewReader(text), Hostname: "orders"}
-	for key, value := range settings {
-		o.Flags = append(o.Flags, config.Flag{Name: key, Key: key, Value: value})
-	}
-	loaded, err := config.Load(o)
-	if err != nil {
+	var sections map[string]any
+	if err := yaml.Unmarshal(text, &sections); err != nil {
 		return nil, fmt.Errorf("read relay of stage %d: %w", number, err)
 	}
-	return &loaded.Config, nil
+	all := map[string]string{}
+	for name, section := range sections {
+		value, _ := json.Marshal(section) // What YAML has decoded always encodes.
+		all[name] = string(value)
+	}
+	maps.Copy(all, settings)
+	return app.Embed(app.EmbedOptions{Settings: all, Logger: log})
 }
 
 func read(number int, name string) ([]byte, error) {

@@ -5,27 +5,39 @@ import (
 	"testing"
 	"time"
 
+	"github.com/goccy/go-yaml"
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/examples/orders/stage"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/app"
 )
+
+var directories = []string{"1-minimal", "2-reliable", "3-throughput"}
 
 // TestStages holds what each stage is about; that it runs is held where everything runs.
 func TestStages(t *testing.T) {
 	t.Parallel()
 	settings := map[string]string{"database.url": "postgres://app@localhost/shop", "kafka.bootstrap.servers": "localhost:9092"}
 	// None claims row by row: a payment would overtake its order when a relay crashes.
-	claims := map[int]relay.ClaimMode{1: relay.ClaimSingle, 2: relay.ClaimSingle, 3: relay.ClaimLanes}
+	claims := map[int]string{1: "single", 2: "single", 3: "lanes"}
 	for number, claim := range claims {
-		cfg, err := stage.Relay(number, settings)
+		_, err := stage.Relay(number, settings, nil)
 		require.NoError(t, err)
+		var cfg struct {
+			Relay struct {
+				Claim, Delivery, Source string
+				Retry                   map[string]any
+			}
+			Retention struct{ Mode string }
+		}
+		text, err := os.ReadFile(directories[number-1] + "/relay.yaml")
+		require.NoError(t, err)
+		require.NoError(t, yaml.Unmarshal(text, &cfg))
 		require.Equal(t, claim, cfg.Relay.Claim)
-		require.Equal(t, number == 3, cfg.Relay.Delivery == config.ExactlyOnce)
+		require.Equal(t, number == 3, cfg.Relay.Delivery == "exactly-once")
 		require.Equal(t, number == 3, cfg.Retention.Mode == "partition")
-		require.Equal(t, number == 3, cfg.Relay.Source == config.SourceTail)
-		require.Equal(t, number > 1, cfg.Relay.Retry.DeadLetterTopic != "")
+		require.Equal(t, number == 3, cfg.Relay.Source == "tail")
+		require.Equal(t, number > 1, cfg.Relay.Retry["dead_letter_topic"] != nil)
 		c, err := stage.Read(number)
 		require.NoError(t, err)
 		require.Equal(t, number > 1, c.OnFailure == "park")
@@ -37,7 +49,7 @@ func TestStages(t *testing.T) {
 
 	_, err = stage.Read(0)
 	require.ErrorContains(t, err, "unknown stage 0; use 1 to 3")
-	_, err = stage.Relay(1, map[string]string{"relay.btach": "1"})
+	_, err = stage.Relay(1, map[string]string{"relay.btach": "1"}, nil)
 	require.ErrorContains(t, err, "relay.batch")
 }
 
@@ -45,13 +57,12 @@ func TestStages(t *testing.T) {
 // where the servers are.
 func TestStages_FilesForPostrider(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"1-minimal", "2-reliable", "3-throughput"} {
+	for _, name := range directories {
 		file := name + "/relay.yaml"
 		require.FileExists(t, file)
-		_, err := config.Load(config.Options{File: file, Flags: []config.Flag{
-			{Name: "--database-url", Key: "database.url", Value: "postgres://app@localhost/shop"},
-			{Name: "--bootstrap-servers", Key: "kafka.bootstrap.servers", Value: "localhost:9092"},
-		}, Require: []string{"database.url", "kafka.bootstrap.servers"}})
+		_, err := app.Embed(app.EmbedOptions{File: file, Settings: map[string]string{
+			"database.url": "postgres://app@localhost/shop", "kafka.bootstrap.servers": "localhost:9092",
+		}})
 		require.NoError(t, err)
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
