@@ -64,10 +64,10 @@ linters:
         source: '"Options\.'
       # A test asserts on the errors it is about; what else it closes, signals or waits for is thrown away
       # with it.
-      - path: (_test\.go|relay/relaytest/)
+      - path: (_test\.go|relay/internal/tests/relaytest/)
         linters: [errcheck]
       # Misspelt keys are what these tests are about.
-      - path: relay/config/.*_test\.go
+      - path: relay/internal/config/.*_test\.go
         linters: [misspell]
       # Suggestions of another way to write a condition that is read more easily as it stands.
       - path: _test\.go

@@ -6,10 +6,10 @@
 VERSION_NEUTRAL='^Test(Browser|Debezium|Deploy|Distant|LanguageGuide|Plan|Quota|Release|SQLite|TableContract|Upgrade)'
 
 # Package filters for run_tests.
-postgres_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(postgres|internal/(cdc/pgwal|tests/librarytest))$ ]]; }
-mysql_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(mysql|internal/(cdc/binlog|tests/librarytest))$ ]]; }
-kafka_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn)|deadletters|internal/tests/consumertest)$ ]]; }
-database_matrices() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(table|tests/e2e)$ ]]; }
+postgres_suites() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(source/postgres(/pgwal)?|tests/librarytest)$ ]]; }
+mysql_suites() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(source/mysql(/binlog)?|tests/librarytest)$ ]]; }
+kafka_suites() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(kafka(/lanes|/txn)?|ops/deadletters|tests/consumertest)$ ]]; }
+database_matrices() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(source/table|tests/e2e)$ ]]; }
 crash_suite() { [[ $1 == "$ROOT/relay/internal/tests/crash" ]]; }
 
 tier_compat() {

@@ -8,7 +8,7 @@ PAYLOAD=$LIBRARY/payload
 PINNED_MODULES=(payload relay inbox/observe)
 
 # Git pathspecs for the files of each module that end up in a user's build.
-LIBRARY_CODE=(go.mod '*.go' '*.sql' ':!*_test.go' ':!*/testdata/*' ':!payload' ':!relay' ':!inbox/observe' ':!bench' ':!examples' ':!dev' ':!docs' ':!sdk')
+LIBRARY_CODE=(go.mod '*.go' '*.sql' ':!*_test.go' ':!*/testdata/*' ':!payload' ':!relay' ':!inbox/observe' ':!examples' ':!dev' ':!docs' ':!sdk')
 PAYLOAD_CODE=(payload/go.mod 'payload/*.go' ':!*_test.go' ':!*/testdata/*')
 
 # standalone COMMAND… runs a command outside the workspace, with Postrider's modules fetched from this checkout.

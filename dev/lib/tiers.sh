@@ -9,17 +9,17 @@ VIRTUAL_TAG=synctests
 # Package filters for run_tests.
 simulated() { tests_mention "$1" "^//go:build.*$VIRTUAL_TAG"; }
 real_time() { ! simulated "$1"; }
-concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|relay/internal/broker/txn|inbox/consumer|.*/consumertest)$ ]]; }
-short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn))$ ]]; }
-heavy() { [[ ${1#"$ROOT"} =~ ^/(examples/orders/app|relay/(postgres|mysql|internal/tests/(clients|consumertest|crash|librarytest)))$ ]]; }
+concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay/internal/(engine|kafka|kafka/txn)|inbox/consumer|.*/consumertest)$ ]]; }
+short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/internal/kafka(/lanes|/txn)?$ ]]; }
+heavy() { [[ ${1#"$ROOT"} =~ ^/(examples/orders/app|relay/internal/(source/(postgres|mysql)|tests/(clients|consumertest|crash|librarytest)))$ ]]; }
 end_to_end() { [[ $1 == "$ROOT/relay/internal/tests/e2e" ]]; }
 example_services() { [[ $1 == "$ROOT/relay/internal/tests/services" ]]; }
 ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1" && ! end_to_end "$1" && ! example_services "$1"; }
 library() { [[ ! ${1#"$ROOT"} =~ ^/(relay|examples)(/|$) ]]; } # Its tests need no server.
 runs_binary() { [[ ${1#"$ROOT"} =~ ^/relay/internal/tests/(crash|e2e)$ ]]; }
 light() { real_time "$1" && ! library "$1" && ! runs_binary "$1" && ! short_timeouts "$1"; }
-quick_to_build() { real_time "$1" && [[ ! ${1#"$ROOT"} =~ ^/(examples|relay/(app|cmd|internal/(console|ops|store)))(/|$) ]]; }
-reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite|/internal/table)?$ ]]; }
+quick_to_build() { real_time "$1" && [[ ! ${1#"$ROOT"} =~ ^/(examples|relay/(app|bench|cmd|internal/(console|ops|run|source/store)))(/|$) ]]; }
+reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(engine|source/(sqlite|table))$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 measures_memory() { tests_mention "$1" '^func Test\w+FitsIn[0-9]+MiB'; }
 has_mutations() { tests_mention "$1" '^func TestPlantedBugs'; }
@@ -192,7 +192,7 @@ full_mixed_fleet() {
 # full_broker_kill gives the test that kills Kafka a broker of its own.
 full_broker_kill() {
     local instance=kill-$$
-    is_selected relay/internal/broker/txn && ((EUID == 0)) && debian || return 0
+    is_selected relay/internal/kafka/txn && ((EUID == 0)) && debian || return 0
     POSTRIDER_DEV_INSTANCE=$instance stage 'start a spare broker' "$DEV_DIR/servers" up kafka
     POSTRIDER_TEST_KAFKA_TO_KILL=$instance run_tests broker-kill kills_broker -run 'BrokerKilled$'
     if POSTRIDER_DEV_INSTANCE=$instance quietly "$DEV_DIR/servers" wipe; then rm -rf "${INSTANCES_DIR:?}/$instance"; fi

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/demo/broker"
+	"github.com/postrider/postrider/relay/internal/demo/broker"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 

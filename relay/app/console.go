@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/db/dburl"
-	"github.com/postrider/postrider/relay/internal/endpoints"
+	"github.com/postrider/postrider/relay/internal/observe/endpoints"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/schema"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/console/httpaddr"
-	"github.com/postrider/postrider/relay/internal/endpoints"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/observe/endpoints"
 	"github.com/postrider/postrider/relay/internal/text/advice"
+	"github.com/postrider/postrider/relay/internal/text/httpaddr"
 )
 
 var errNotRunning = errors.New("the relay is not running")

@@ -3,8 +3,8 @@ package app
 import (
 	"errors"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 

@@ -10,12 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/api"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/condition"
-	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/relaytest"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/observe/api"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
+	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
 // TestRun_NoLineAfterItsEnd: what the end of the context has written stands before the last line, and Run waits for it.

@@ -3,13 +3,13 @@ package app
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/condition"
-	"github.com/postrider/postrider/relay/internal/db/dburl"
-	"github.com/postrider/postrider/relay/internal/logonly"
-	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/event/preflight"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/share"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/source/store/logonly"
 )
 
 // openTable is the database's side of a relay.

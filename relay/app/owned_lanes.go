@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/broker/cluster"
-	"github.com/postrider/postrider/relay/internal/condition"
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
 )
 
 // ownedLanes follows how many lanes a relay has, so that a standby can leave the database alone.

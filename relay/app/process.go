@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/endpoints"
-	"github.com/postrider/postrider/relay/internal/reload"
+	"github.com/postrider/postrider/relay/internal/observe/endpoints"
+	"github.com/postrider/postrider/relay/internal/text/reload"
 )
 
 // mountConsole puts a console on the listener. It needs neither the database nor Kafka.

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/condition"
-	"github.com/postrider/postrider/relay/internal/db/primary"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
+	"github.com/postrider/postrider/relay/internal/observe/tracing"
 	"github.com/postrider/postrider/relay/internal/ops/startup"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/source/db/primary"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/task"
-	"github.com/postrider/postrider/relay/internal/tracing"
 )
 
 // This file is the life of one outbox. Its functions nest, and each waits for what it has started, in reverse order:

@@ -4,9 +4,9 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // Store is what every database package offers: the poller's half, the operator's half, and what it

@@ -7,13 +7,13 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/cdc/tail"
-	"github.com/postrider/postrider/relay/internal/condition"
-	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/share"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/source/cdc/tail"
+	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/setup/infer"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/config/infer"
 )
 
 // answerFlags adds the flags that answer those questions of --from-table that no configuration key does.

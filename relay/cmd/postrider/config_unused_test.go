@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/setup/infer"
+	"github.com/postrider/postrider/relay/internal/config/infer"
 )
 
 func TestInferenceListsUnusedColumns(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/setup/debezium"
+	"github.com/postrider/postrider/relay/internal/config/debezium"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 func connectConfigCommand(c *cli) *cobra.Command {

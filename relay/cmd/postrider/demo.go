@@ -17,7 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/demo"
+	"github.com/postrider/postrider/relay/internal/demo"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/demo"
+	"github.com/postrider/postrider/relay/internal/demo"
 )
 
 func TestDemoVerdict(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
-	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
+	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 )
 
 // diagnosesAtOnce is low because each opens connections of its own.

@@ -15,9 +15,9 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/internal/pgerror"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/envref"
 )

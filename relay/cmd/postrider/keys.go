@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 func keysCommand(c *cli) *cobra.Command {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/setup/sqlnotes"
 	"github.com/postrider/postrider/schema"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
 )
 

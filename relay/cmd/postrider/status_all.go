@@ -8,14 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/condition"
-	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/share"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // statusesAtOnce is high because most of the time goes into waiting for Kafka, or watching for a stall.

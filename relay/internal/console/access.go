@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/console/httpaddr"
+	"github.com/postrider/postrider/relay/internal/text/httpaddr"
 )
 
 type (

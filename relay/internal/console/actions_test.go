@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/sqlite"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/sqlite"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
 )
 

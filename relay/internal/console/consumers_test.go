@@ -3,7 +3,7 @@ package console
 import (
 	"testing"
 
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/config"
 )
 
 // routeByAggregateType uses a template that the name of every topic fits, including those of other services.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 func init() {

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 func init() {

@@ -13,8 +13,8 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/drivers"
-	"github.com/postrider/postrider/relay/internal/store"
-	tables "github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/drivers"
+	"github.com/postrider/postrider/relay/internal/source/store"
+	tables "github.com/postrider/postrider/relay/internal/source/table"
 )
 
 // urlIn returns the URL that the first group of pattern captures in a page.

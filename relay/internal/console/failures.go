@@ -3,7 +3,7 @@ package console
 import (
 	"net/http"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 

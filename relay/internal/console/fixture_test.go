@@ -15,14 +15,14 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/condition"
+	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
-	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/sqlite"
+	"github.com/postrider/postrider/relay/internal/source/sqlite"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
 )
 

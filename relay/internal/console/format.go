@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 func (s *Server) templateFuncs(l locale, canOperate bool) template.FuncMap {

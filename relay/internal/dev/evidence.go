@@ -12,11 +12,11 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/db/dburl"
-	"github.com/postrider/postrider/relay/internal/db/pgconnect"
-	"github.com/postrider/postrider/relay/internal/db/position"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/db/position"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // This file has the guard's queries.

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/db/dburl"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // People answer a frequent question by adding --yes for good, so dev asks only if a database may hold a real outbox.

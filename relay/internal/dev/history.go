@@ -7,11 +7,11 @@ import (
 	"os"
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
-	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/source/db/position"
+	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 // history is what a directory knows of the databases that it has used. Its JSON form is permanent.

@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 // Marker begins the configuration file that dev writes. It is stored, so it must not change.

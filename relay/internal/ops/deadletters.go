@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 // DeadLetterClasses are the failure classes of consumers' records; the relay's own have others.

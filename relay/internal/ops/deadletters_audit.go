@@ -5,9 +5,9 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/deadletters"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // DeadLetterSelection describes a filter and the first records that it selected, for the audit table.

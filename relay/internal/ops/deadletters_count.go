@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/deadletters"
-	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
+	"github.com/postrider/postrider/relay/internal/kafka/topicread"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 // countedTopic is a group's dead-letter topic as it was last read.

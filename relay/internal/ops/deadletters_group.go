@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // deadLetterWindow bounds the records that one listing holds.

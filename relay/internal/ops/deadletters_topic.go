@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/internal/offsetmeta"
-	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 // AnnouncedTopics returns the dead-letter topics that a group's committed offsets name, the most frequent first.

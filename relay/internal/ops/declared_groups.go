@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/broker/topicread"
+	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 )
 
 // Declared returns the groups of consumers.groups. It asks for their offsets in the outbox's topics by name, because a

@@ -3,11 +3,11 @@ package ops
 import (
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/db/schedule"
-	"github.com/postrider/postrider/relay/internal/table/mapping"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event/schedule"
+	"github.com/postrider/postrider/relay/internal/source/table/mapping"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 // FixIDBlocks is the remedy for what IDBlocks reports.

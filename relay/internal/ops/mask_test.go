@@ -9,10 +9,10 @@ import (
 
 	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 func TestMaskDeadLetter(t *testing.T) {

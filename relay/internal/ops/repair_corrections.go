@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 // checkCorrections warns if a parked event that is retried has another payload than its outbox row. The relay never

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 var templateVariable = regexp.MustCompile(`\\\$\\\{\w+\\\}`) // after regexp.QuoteMeta

@@ -1,8 +1,8 @@
 package ops
 
 import (
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // IsUnreadableTable reports whether the database has answered, and err says that a table is missing, changed or off limits.

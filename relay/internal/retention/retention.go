@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 // Table is what retention needs from a store.

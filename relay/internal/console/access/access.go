@@ -8,9 +8,9 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/console/httpaddr"
-	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/record/encoder"
+	"github.com/postrider/postrider/relay/internal/text/httpaddr"
 )
 
 // Role is a level of access. Each role includes those before it.

@@ -22,7 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
 
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/config"
 )
 
 const secret, otherSecret = "c2VjcmV0IG51bWJlciBvbmU+Zg==", "0123456789abcdef0123"

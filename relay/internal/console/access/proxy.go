@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/console/httpaddr"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/text/httpaddr"
 )
 
 type proxy struct {

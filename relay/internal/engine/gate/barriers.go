@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/db/schedule"
+	"github.com/postrider/postrider/relay/internal/event/schedule"
 )
 
 // A barrier is a FAILED, DEAD or claimed row that the relay found in the table rather than wrote itself: at startup, at

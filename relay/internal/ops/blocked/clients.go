@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 // parkedTest reports whether a record of a retry or replay topic blocks its key. replayOf names its dead letter.

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 // Released is the result of Release. Its JSON form is public.

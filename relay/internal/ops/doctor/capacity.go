@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event/preflight"
 )
 
 // These are the limits of one MSK Serverless cluster.

@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/deadletters"
-	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 func (d *doctor) blockedKeys(ctx context.Context) error {

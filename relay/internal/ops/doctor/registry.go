@@ -3,8 +3,8 @@ package doctor
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/record/encoder"
 )
 
 // registry checks the subjects of the configured topics and of the sampled events.

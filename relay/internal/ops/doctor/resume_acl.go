@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/broker/topics"
+	"github.com/postrider/postrider/relay/internal/kafka/topics"
 )
 
 // resumeACL notes an ACL that a log-only relay does without, so that an operator does not first learn of it in an outage.

@@ -7,16 +7,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/binding"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
-	"github.com/postrider/postrider/relay/internal/cdc"
-	"github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/lineage"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event/preflight"
+	"github.com/postrider/postrider/relay/internal/kafka/binding"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/ops/preflight"
-	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/internal/store/dropped"
+	"github.com/postrider/postrider/relay/internal/source/cdc"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/lineage"
+	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/source/store/dropped"
 )
 
 // openStore opens the table with the relay's options, so that the same checks run.

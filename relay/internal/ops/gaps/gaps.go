@@ -14,8 +14,8 @@ import (
 
 	"github.com/postrider/postrider/internal/offsetmeta"
 	"github.com/postrider/postrider/internal/position"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // Gap is a range of deleted offsets. It may have held only markers and aborted records. Its JSON form is public.

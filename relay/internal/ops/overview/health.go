@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // The values of Health.Status. Warning and Critical are also the severities of a Reason.

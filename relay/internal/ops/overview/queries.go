@@ -9,14 +9,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/cluster"
-	"github.com/postrider/postrider/relay/internal/broker/control"
-	"github.com/postrider/postrider/relay/internal/condition"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event/preflight"
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
-	"github.com/postrider/postrider/relay/internal/ops/preflight"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 const countBound = 10_000

@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/partitioner"
-	"github.com/postrider/postrider/relay/internal/broker/topics"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event/preflight"
+	"github.com/postrider/postrider/relay/internal/kafka/topics"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/ops/preflight"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/record/partitioner"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/typename"
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 // ruleUse finds the event types and paths of a field rule that no event has, which are probably misspelled.

@@ -3,8 +3,8 @@ package preview
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // Types counts a sample of the outbox's events.

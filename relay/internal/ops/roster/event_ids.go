@@ -3,9 +3,9 @@ package roster
 import (
 	"fmt"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
 // CollidingIDs finds the entries whose outboxes would publish the same event ids to one topic. Only config validate

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/config"
 )
 
 func TestCollidingIDs_AreRowIDsWithOnePrefixInOneTopic(t *testing.T) {

@@ -1,8 +1,8 @@
 package roster
 
 import (
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
 // UnchosenListeners predicts, without a database, which relays would refuse Spring Modulith's table.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // AbandonedSlots returns the replication slots that dropped tenants and tables have left in the databases of the

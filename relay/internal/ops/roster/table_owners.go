@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db/dburl"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // TableOwners refuses a second outbox on a table where the settings do not show it: two names for one host,

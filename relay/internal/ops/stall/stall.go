@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/condition"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // Limit is longer than a takeover or a failover takes.

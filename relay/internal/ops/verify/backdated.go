@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/topicread"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 )
 
 const undatedNote = "some events count as expired by their record.timestamp, and no column says when they were sent; " +

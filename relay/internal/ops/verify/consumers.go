@@ -11,12 +11,12 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/deadletters"
-	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
+	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // Group is what one consumer group did with an event.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 // digest stands for a record's content. Zero is a null key or value.

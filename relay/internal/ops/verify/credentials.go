@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 

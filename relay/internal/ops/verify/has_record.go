@@ -3,7 +3,7 @@ package verify
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 // HasRecord reports whether Kafka is known to hold a sent row's record, even one that differs from the row.

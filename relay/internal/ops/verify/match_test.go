@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/broker/topicread"
+	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 )
 
 func TestMatcherClassifiesEventsInMemoryAndOnDisk(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/db/schedule"
+	"github.com/postrider/postrider/relay/internal/event/schedule"
 )
 
 // maxShortRows bounds the memory for one key. A row is not counted if it is overtaken from further behind.

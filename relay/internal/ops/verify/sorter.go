@@ -9,7 +9,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 const (

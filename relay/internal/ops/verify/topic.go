@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/partitioner"
-	"github.com/postrider/postrider/relay/internal/broker/topicread"
-	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/record/encoder"
+	"github.com/postrider/postrider/relay/internal/record/partitioner"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // Rows carry the database's time and records the relay's.

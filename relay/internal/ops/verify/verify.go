@@ -7,10 +7,10 @@ import (
 	"hash/maphash"
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/internal/table/mapping"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/source/table/mapping"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 // Bound is one end of a range: a time, or an age by the database clock. The zero value is no bound.

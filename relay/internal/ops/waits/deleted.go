@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/postrider/postrider/internal/offsetmeta"
-	"github.com/postrider/postrider/relay/internal/broker/topicread"
+	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 )
 
 // DeletedRemedy is the next step for a group with Deleted offsets.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 const (

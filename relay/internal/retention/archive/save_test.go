@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 
-	"github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 func TestSaveBoundsEachReadInBytes(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 // chunkBytes bounds the row data of one statement. A larger row goes alone.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // spares is the number of partitions kept ahead of the active one.

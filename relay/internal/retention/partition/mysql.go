@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // mysql covers MySQL and MariaDB, where every partition change needs the table's exclusive metadata lock.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 // width is the id range of a partition, as created by package schema. Partition n starts at id n*width.

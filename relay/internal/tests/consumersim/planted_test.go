@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/tests/mutation"
-	"github.com/postrider/postrider/relay/relaytest"
+	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
 // planted is a bug that the simulation must see: a change of the source, compiled by an overlay, so that the tree itself

@@ -14,7 +14,7 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/inbox/consumer/consumertest"
-	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 // produceTypes writes one event of each type, all with one key.

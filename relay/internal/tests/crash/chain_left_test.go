@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/crashtest"
+	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
 // patience is how long nothing may take effect before the rest is called missing.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/crashtest"
+	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
 // shortStorm is how long each database's chain is struck in every run of the tests, longStorm in a run that writes the

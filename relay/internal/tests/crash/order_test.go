@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/crashtest"
+	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
 // TestCase_O01_HeadUnavailable: the topic of a key takes no records for a while. The key's events wait,

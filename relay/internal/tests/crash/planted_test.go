@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/tests/mutation"
+	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
-	"github.com/postrider/postrider/relay/relaytest"
 )
 
 // planted is a bug that the tests of this package must see: a change of the product's source, compiled
@@ -31,46 +31,46 @@ type planted struct {
 type change struct{ File, Old, New string }
 
 var plantedBugs = []planted{
-	{"mark before ack", []change{{"send.go", "s.sink.Write(ctx, b.recs, b.report)", `recs := append([]Record(nil), b.recs...)
+	{"mark before ack", []change{{"internal/engine/send.go", "s.sink.Write(ctx, b.recs, b.report)", `recs := append([]Record(nil), b.recs...)
 		for i := range recs {
 			b.report(i, Result{Receipt: Receipt{Topic: recs[i].Topic}})
 		}
 		s.sink.Write(ctx, recs, func(int, Result) {})`}},
 		"TestKill_AfterReading/postgres-single"},
 	{"mark when it was handed over", []change{
-		{"send_batch.go", "for _, e := range b.events {", "for i, e := range b.events {"},
-		{"send_batch.go", "b.sender.gate.BlockLate(&e.order)", "b.outs = append(b.outs, b.sender.handleAck(e, Result{Receipt: Receipt{Topic: b.topics[i]}}, b.started))\n\t\t\tb.events[i] = nil"}},
+		{"internal/engine/send_batch.go", "for _, e := range b.events {", "for i, e := range b.events {"},
+		{"internal/engine/send_batch.go", "b.sender.gate.BlockLate(&e.order)", "b.outs = append(b.outs, b.sender.handleAck(e, Result{Receipt: Receipt{Topic: b.topics[i]}}, b.started))\n\t\t\tb.events[i] = nil"}},
 		"TestCase_P08_OutageCostsNothing/postgres"},
 	{"retry of only the failed record of a key", []change{
 		{"internal/engine/gate/send.go", "return len(k.blockers) > 0 && k.blockers[0].row == e.Row && k.blockers[0].reason != awaitingAck", "return true"},
-		{"read_blockers.go", "(s.Skip), p.blocked,", "(s.Skip), nil,"}},
+		{"internal/engine/read_blockers.go", "(s.Skip), p.blocked,", "(s.Skip), nil,"}},
 		"TestCase_O01"},
 	{"mark without the claim's condition, PostgreSQL", []change{
-		{"postgres/mark_texts.go", `same := fmt.Sprintf("(%s = CASE o.f`, `same := fmt.Sprintf("(TRUE OR (%s = CASE o.f`},
-		{"postgres/mark_texts.go", `AND (o.tries < 0 OR %s = o.tries)"`, `AND (o.tries < 0 OR %s = o.tries))"`}},
+		{"internal/source/postgres/mark_texts.go", `same := fmt.Sprintf("(%s = CASE o.f`, `same := fmt.Sprintf("(TRUE OR (%s = CASE o.f`},
+		{"internal/source/postgres/mark_texts.go", `AND (o.tries < 0 OR %s = o.tries)"`, `AND (o.tries < 0 OR %s = o.tries))"`}},
 		"TestCase_C08.*/postgres"},
-	{"mark without the claim's condition, MySQL", []change{{"mysql/marks.go", "if len(where) == 0 {", "if true || len(where) == 0 {"}},
+	{"mark without the claim's condition, MySQL", []change{{"internal/source/mysql/marks.go", "if len(where) == 0 {", "if true || len(where) == 0 {"}},
 		"TestCase_C08.*/mysql"},
-	{"cursor by the largest id", []change{{"internal/db/pgscan/tracker.go",
+	{"cursor by the largest id", []change{{"internal/source/postgres/pgscan/tracker.go",
 		"if len(holders) == 0 || len(ids) == 0 {", "if true || len(holders) == 0 || len(ids) == 0 {"}},
 		"TestCase_P08_OutageCostsNothing/postgres"},
 	{"no order in what is read", []change{
-		{"read_poller.go", "\tp.gate.Admit(views)\n", "\trand.Shuffle(len(evs), func(i, j int) { evs[i], evs[j], views[i], views[j] = evs[j], evs[i], views[j], views[i] })\n\tp.gate.Admit(views)\n"},
-		{"read_poller.go", "\t\"log/slog\"\n", "\t\"log/slog\"\n\t\"math/rand/v2\"\n"}},
+		{"internal/engine/read_poller.go", "\tp.gate.Admit(views)\n", "\trand.Shuffle(len(evs), func(i, j int) { evs[i], evs[j], views[i], views[j] = evs[j], evs[i], views[j], views[i] })\n\tp.gate.Admit(views)\n"},
+		{"internal/engine/read_poller.go", "\t\"log/slog\"\n", "\t\"log/slog\"\n\t\"math/rand/v2\"\n"}},
 		"TestKill_AfterReading/postgres-single"},
-	{"a claim is forgotten when the end comes", []change{{"read.go", "if r.o.Claim != ClaimRows {", "if true || r.o.Claim != ClaimRows {"}},
+	{"a claim is forgotten when the end comes", []change{{"internal/engine/read.go", "if r.o.Claim != ClaimRows {", "if true || r.o.Claim != ClaimRows {"}},
 		"TestCase_C09_TermInTheClaim/postgres"}, // MySQL's driver does not cancel a COMMIT
-	{"what a take-over finds sent is not marked", []change{{"lanes_takeover.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}},
+	{"what a take-over finds sent is not marked", []change{{"internal/engine/lanes_takeover.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}},
 		"TestMatrix/postgres/exactly-once/kill/ended"},
-	{"open transactions of the dead stay open", []change{{"internal/broker/control/fence.go",
+	{"open transactions of the dead stay open", []change{{"internal/kafka/control/fence.go",
 		`if run == "" || run == t.Run {`, `if true || run == "" || run == t.Run {`}},
 		"TestMatrix/postgres/exactly-once/kill/before_the_end"},
-	{"sessions may stand still inside a mark, MySQL", []change{{"mysql/session.go",
+	{"sessions may stand still inside a mark, MySQL", []change{{"internal/source/mysql/session.go",
 		`"wait_timeout":             strconv.Itoa(int(quietFor.Seconds())),`, ""}},
 		"TestMatrix/mysql/exactly-once/freeze/in_the_mark"},
 	{"an outage counts as an attempt", []change{
-		{"send_outcome.go", "outage := f.Class == ClassUnavailable || f.Class == ClassRelay", "outage := false"},
-		{"send_outcome.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}},
+		{"internal/engine/send_outcome.go", "outage := f.Class == ClassUnavailable || f.Class == ClassRelay", "outage := false"},
+		{"internal/engine/send_outcome.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}},
 		"TestCase_P08_OutageCostsNothing/postgres"},
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 // TestCase_C09_TermWithinGrace is C09 (a): SIGTERM while a batch waits for its acknowledgement, which

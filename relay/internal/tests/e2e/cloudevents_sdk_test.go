@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 var cloudEventsProfiles = []string{relay.ProfileCloudEventsBinary, relay.ProfileCloudEventsStructured}

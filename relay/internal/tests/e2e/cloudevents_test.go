@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 

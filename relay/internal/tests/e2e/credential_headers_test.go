@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
@@ -45,7 +45,7 @@ func TestCredentialHeaders_EveryConfigInitDeniesThem(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onSQLite)
 	r.ownTable()
-	connector, err := filepath.Abs("../../setup/debezium/testdata/orders.json")
+	connector, err := filepath.Abs("../../config/debezium/testdata/orders.json")
 	require.NoError(t, err)
 	for _, form := range []string{"--preset=cap", "--from-table=outbox_events", "--from-debezium=" + connector} {
 		text := strings.ReplaceAll(r.ok("config", "init", form), "${env:", "${")

@@ -5,10 +5,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
-	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/kafka"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/kafka"
+	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // Bookmarks are ten seconds apart while events flow. So the last one is written at shutdown, and its checkpoint reaches

@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/testtopic"
-	"github.com/postrider/postrider/relay/relaytest"
 )
 
 // Cluster starts an in-process cluster, with one broker unless opts say otherwise.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
 )
 
 // Keeper stands in for the engine. It records its lanes, and fails the test if calls overlap. Lock it to use its fields.

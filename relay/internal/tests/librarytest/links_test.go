@@ -61,7 +61,7 @@ func linksIn(page string) (links []string) {
 func brokenLinks(t *testing.T, root fs.FS) (broken []string) {
 	t.Helper()
 	var pages []string
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md", "bench/*.md", "relay/*.md", "relay/internal/*/*.md", "relay/internal/*/*/*.md", "payload/*.md", "inbox/*.md", "inbox/*/*.md", "relay/*/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md", "relay/*.md", "relay/internal/*/*.md", "relay/internal/*/*/*.md", "payload/*.md", "inbox/*.md", "inbox/*/*.md", "relay/*/*.md"} {
 		matches, err := fs.Glob(root, pattern)
 		require.NoError(t, err)
 		pages = append(pages, matches...)

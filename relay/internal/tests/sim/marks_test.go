@@ -6,8 +6,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event/markerr"
 )
 
 var errConstraint = &markerr.RejectedError{Err: errors.New("constraint violated")}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/kafka"
-	"github.com/postrider/postrider/relay/sqlite"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/kafka"
+	"github.com/postrider/postrider/relay/internal/source/sqlite"
 )
 
 // process is one life of a relay.

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/sqlite"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/sqlite"
 )
 
 var (

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/cdc/tail"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/cdc/tail"
 )
 
 // tails reports whether the seed's relays use source: tail. The second relay always polls.

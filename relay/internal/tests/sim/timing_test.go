@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/kafka"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // These tests check how long the Kafka layer takes. They run in virtual time, so a busy machine cannot fail them.

@@ -18,11 +18,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/txn"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/kafka"
+	"github.com/postrider/postrider/relay/internal/kafka/txn"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // These are the tests of package txn in which one of its timeouts must expire and another must not.

@@ -1,0 +1,29 @@
+package relay
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/share/budget"
+)
+
+func TestBudget_EventIsReleasedOnce(t *testing.T) {
+	t.Parallel()
+	b, e := budget.New(budget.Amount{Events: 3, Bytes: 1 << 20}), &Event{Payload: make([]byte, 1000)}
+	b.Acquire(amountOf([]*Event{e}))
+	require.Equal(t, budget.Amount{Events: 1, Bytes: e.Size()}, b.Used())
+	b.Release(e.takeShare())
+	b.Release(e.takeShare())
+	require.Zero(t, b.Used())
+}
+
+type transactionalSink struct{ Sink }
+
+func (transactionalSink) Transactional() bool { return true }
+
+func TestBudget_AtLeastOnceRisksThreeBatchesWithAnyNumberOfFlows(t *testing.T) {
+	inFlight := func(s Sink) int { return New(Options{Batch: 10, Flows: []Sink{s, s, s}}).budget.Limit().Events }
+	require.Equal(t, 30, inFlight(struct{ Sink }{}))
+	require.Equal(t, 60, inFlight(transactionalSink{}))
+}

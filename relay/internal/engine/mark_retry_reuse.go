@@ -1,0 +1,73 @@
+package relay
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event/rowtag"
+)
+
+func (o *Outcome) identity() string     { return rowtag.Join(o.EventID, o.Tag) }
+func (u UnsettledRow) identity() string { return rowtag.Join(u.EventID, u.Tag) }
+
+// excluded returns the events, by row, that the next read skips.
+func (u *unmarked) excluded() map[RowID]string {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	ids := make(map[RowID]string, len(u.rows))
+	for row, r := range u.rows {
+		ids[row] = r.out.identity()
+	}
+	return ids
+}
+
+// dropReused forgets the excluded rows whose ids belong to other events by now, as after a TRUNCATE. It reports whether
+// the last read may have skipped such an event.
+func (u *unmarked) dropReused(ctx context.Context, excluded map[RowID]string) (skipped bool) {
+	if u.store.lanes == nil || len(excluded) == 0 {
+		return false
+	}
+	current, err := u.store.lanes.Unsettled(ctx, slices.Collect(maps.Keys(excluded)))
+	if err != nil {
+		if ctx.Err() == nil {
+			u.log.Warn("cannot check unmarked rows; retrying", "error", err.Error())
+		}
+		return true
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, now := range current {
+		if now.identity() == excluded[now.Row] {
+			continue
+		}
+		skipped = true
+		r := u.rows[now.Row]
+		if r == nil || r.out.identity() == now.identity() {
+			continue
+		}
+		if u.remove(r); r.event == nil {
+			u.gate.Include(gate.RowID(now.Row))
+		} else {
+			u.gate.SettleLost(&r.event.order, gate.State(r.out.State))
+		}
+	}
+	return skipped
+}
+
+// busyRowReused reports whether, after a failed read, the row id of an event in flight belongs to another event. A read
+// would skip that one and let later events of its key pass, so it must wait until the old event is settled.
+func (p *poller) busyRowReused(ctx context.Context) (bool, error) {
+	if p.store.lanes == nil || !p.interrupted {
+		return false, nil
+	}
+	busy := map[RowID]string{}
+	p.gate.EachInFlight(func(e *gate.Event) { busy[RowID(e.Row)] = rowtag.Join(e.ID, e.Tag) })
+	if len(busy) == 0 {
+		return false, nil
+	}
+	current, err := p.store.lanes.Unsettled(ctx, slices.Collect(maps.Keys(busy)))
+	reused := func(now UnsettledRow) bool { return now.identity() != busy[now.Row] }
+	return slices.ContainsFunc(current, reused), err
+}

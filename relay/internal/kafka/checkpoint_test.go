@@ -1,0 +1,24 @@
+package kafka
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/postrider/postrider/relay/internal/kafka/progress"
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+)
+
+func TestWriteCheckpoint_IsIndependentOfTheLimitOnProgressRecords(t *testing.T) {
+	t.Parallel()
+	seed := kafkatest.Cluster(t, kfake.SeedTopics(1, "shop.postrider")).ListenAddrs()[0]
+	for requestSize, size := range map[string]int{"100000": 10, "1000000": progress.MaxRecord + 1} {
+		cfg, want := parsed(t, kafkatest.Properties(seed, "max.request.size", requestSize)), bytes.Repeat([]byte("x"), size)
+		require.NoError(t, WriteCheckpoint(t.Context(), cfg, Options{}, "shop", want))
+		got, err := ReadCheckpoint(t.Context(), cfg, Options{}, "shop")
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}

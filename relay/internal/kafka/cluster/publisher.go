@@ -1,0 +1,79 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/kafka/idempotent"
+	"github.com/postrider/postrider/relay/internal/kafka/topics"
+	"github.com/postrider/postrider/relay/internal/kafka/txn"
+)
+
+// Publisher is Kafka's side of a relay.
+type Publisher struct {
+	Group *Group // It is nil without lanes.
+	Flows []*Flow
+}
+
+// Publisher makes no request. Its flows use transactions if the options of the group, which may be nil, say so.
+func (a *Access) Publisher(ctx context.Context, o conn.Options, group *GroupOptions, flows int) (_ *Publisher, err error) {
+	p := new(Publisher)
+	if group != nil {
+		if p.Group, err = a.Group(conn.Options{Logger: o.Logger}, *group); err != nil {
+			return nil, fmt.Errorf("set up the lane consumer group: %w", err)
+		}
+	}
+	for number := range flows {
+		c, err := a.Connect(o)
+		if err != nil {
+			p.Discard(ctx)
+			return nil, fmt.Errorf("set up the Kafka client: %w", err)
+		}
+		f := &Flow{Conn: c, Topics: topics.NewCache(c)}
+		if group == nil || group.Topic.Flows == 0 {
+			f.Producer = idempotent.New(c, f.Topics)
+		} else {
+			f.Transactions = txn.New(c, f.Topics, p.Group.Topic(), p.Group.Ownership, number)
+			f.Producer = f.Transactions
+		}
+		p.Flows = append(p.Flows, f)
+	}
+	return p, nil
+}
+
+// Discard closes a Publisher that no engine has run.
+func (p *Publisher) Discard(ctx context.Context) {
+	for _, f := range p.Flows {
+		_ = f.Close(ctx)
+	}
+	if p.Group != nil {
+		p.Group.Close()
+	}
+}
+
+// Producer is a *txn.Producer or an *idempotent.Producer.
+type Producer interface {
+	relay.Sink
+	Health() conn.Health
+}
+
+// Flow is a relay.Sink with a connection of its own.
+type Flow struct {
+	Producer
+	Conn   *conn.Conn
+	Topics *topics.Cache
+	// Transactions is the Producer with exactly-once delivery, and otherwise nil.
+	Transactions *txn.Producer
+}
+
+// NextWriteBytes is kafka.Sink.NextWriteBytes.
+func (f *Flow) NextWriteBytes(last int64) int64 { return f.Conn.Window.Next(last) }
+
+// ThrottledSince reports whether a quota has paused any of the relay's clients after a time.
+func (f *Flow) ThrottledSince(at time.Time) bool { return f.Conn.Network.ThrottledSince(at) }
+
+// Transactional is kafka.Transactions.Transactional.
+func (f *Flow) Transactional() bool { return f.Transactions != nil }

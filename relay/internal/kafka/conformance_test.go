@@ -1,0 +1,32 @@
+package kafka
+
+import (
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+	"github.com/postrider/postrider/relay/internal/tests/relaytest"
+)
+
+func TestSink_ConformanceFake(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Cluster(t)
+	h := harness(c.ListenAddrs()[0])
+	h.Stall = func(_ *testing.T, topic string) func() { return kafkatest.Stall(c, topic) }
+	relaytest.RunSink(t, h)
+}
+
+// A real broker cannot be made to stall one topic, so those cases run only in process.
+func TestSink_ConformanceReal(t *testing.T) {
+	t.Parallel()
+	relaytest.RunSink(t, harness(kafkatest.RealBroker(t)))
+}
+
+func harness(seed string) relaytest.SinkHarness {
+	h := kafkatest.Harness(seed)
+	h.Open = func(t *testing.T, wait time.Duration) relay.Sink {
+		return open(t, parsed(t, kafkatest.Properties(seed)), Options{Patience: wait})
+	}
+	return h
+}

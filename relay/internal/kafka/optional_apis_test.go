@@ -1,0 +1,122 @@
+package kafka
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event/preflight"
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+)
+
+func without(keys ...kmsg.Key) kfake.Opt {
+	versions := kversion.Stable()
+	for _, key := range keys {
+		versions.SetMaxKeyVersion(int16(key), -1)
+	}
+	return kfake.MaxVersions(versions)
+}
+
+func reset(t *testing.T, seed string, o GroupOptions, opts Options) error {
+	t.Helper()
+	g, err := NewGroup(parsed(t, kafkatest.Properties(seed)), opts, o)
+	require.NoError(t, err)
+	defer func() { _ = g.Close(t.Context()) }()
+	return g.Reset(t.Context(), false, func(GroupState) error { return nil })
+}
+
+func TestReset_WorksWithoutListTransactions(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		versions kfake.Opt
+		flows    int
+	}{
+		"Kafka 2.8":       {kfake.MaxVersions(kversion.V2_8_0()), 0},
+		"transactions v2": {without(kmsg.ListTransactions, kmsg.DescribeTransactions, kmsg.DescribeProducers), 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			seed := kafkatest.Cluster(t, c.versions).ListenAddrs()[0]
+			o := GroupOptions{Name: "shop", Table: "old", Flows: c.flows}
+			for _, o.Lanes = range []int32{2, 3, 1} {
+				var resetLog, relayLog logLines
+				o.Table = fmt.Sprint("table ", o.Lanes)
+				require.NoError(t, reset(t, seed, o, Options{Logger: resetLog.logger()}))
+				require.Len(t, resetLog.with("ListTransactions"), 1)
+
+				all := kafkatest.NewOwners()
+				g := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{Logger: relayLog.logger()})
+				require.NoError(t, g.RefusedOr(t, func() bool { return all.Count("a") == int(o.Lanes) }))
+				require.NoError(t, g.group.Topic().FenceDeparted(t.Context()))
+				require.NoError(t, g.Stop(t))
+				require.Len(t, relayLog.with("ListTransactions"), 1)
+			}
+		})
+	}
+}
+
+func TestReset_FailsIfTransactionsCanBeListedButAreNot(t *testing.T) {
+	t.Parallel()
+	k := kafkatest.Cluster(t)
+	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListTransactions}, Err: kerr.UnknownServerError, TopLevel: true, Count: -1})
+	require.ErrorContains(t, reset(t, k.ListenAddrs()[0], GroupOptions{Name: "shop", Table: "t", Lanes: 1}, Options{}), "list the transactions")
+}
+
+func TestReset_NamesAChangeThatTheBrokersCannotMake(t *testing.T) {
+	t.Parallel()
+	seed := kafkatest.Cluster(t, without(kmsg.CreatePartitions, kmsg.DeleteTopics, kmsg.IncrementalAlterConfigs)).ListenAddrs()[0]
+	kafkatest.CreateTopic(t, seed, "shop.postrider", 2, nil)
+	for lanes, want := range map[int32][]string{1: {"DeleteTopics", "delete it"}, 2: {"IncrementalAlterConfigs", "cleanup.policy=compact"}, 3: {"CreatePartitions", "3 partitions"}} {
+		setup := relay.AsSetup(reset(t, seed, GroupOptions{Name: "shop", Table: "t", Lanes: lanes}, Options{}))
+		require.NotNil(t, setup)
+		require.Contains(t, setup.Reason, want[0])
+		require.Contains(t, setup.Fix, want[1])
+	}
+}
+
+func TestUncheckedCompactionIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	for name, forbidden := range map[string]bool{"no ACL": true, "no API": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			opts := []kfake.Opt{kfake.SeedTopics(1, "orders", "shop.postrider")}
+			if !forbidden {
+				opts = append(opts, without(kmsg.DescribeConfigs))
+			}
+			k := kafkatest.Cluster(t, opts...)
+			k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+			seed := k.ListenAddrs()[0]
+			var log logLines
+			all, o := kafkatest.NewOwners(), GroupOptions{Name: "shop", Table: "t", Lanes: 1}
+			g := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{Logger: log.logger()})
+			require.NoError(t, g.RefusedOr(t, func() bool { return all.Count("a") == 1 }))
+			for _, f := range open(t, parsed(t, kafkatest.Properties(seed)), Options{}).CheckTopics(t.Context(), []string{"orders"}) {
+				require.True(t, f.Minor, "%s", f)
+			}
+			require.NoError(t, g.group.Topic().Prepare(t.Context()))
+			warnings := log.with("level=WARN")
+			require.Len(t, warnings, 1)
+
+			doctor, err := NewGroup(parsed(t, kafkatest.Properties(seed)), Options{}, o)
+			require.NoError(t, err)
+			defer func() { _ = doctor.Close(t.Context()) }()
+			r := preflight.NewReport()
+			doctor.Preflight(t.Context(), r, nil)
+			require.Empty(t, r.Findings)
+			require.Len(t, r.Skipped, 1)
+			require.Equal(t, "kafka.control-topic", r.Skipped[0].ID)
+			for _, text := range []string{warnings[0], r.Skipped[0].Reason} {
+				require.Contains(t, text, "compaction is unchecked")
+				require.Contains(t, text, "log position")
+				require.Equal(t, forbidden, strings.Contains(text, "--operation DescribeConfigs"), text)
+			}
+		})
+	}
+}

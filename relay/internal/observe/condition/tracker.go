@@ -1,0 +1,73 @@
+package condition
+
+import (
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+)
+
+// Gauges are the metrics that show a part of the condition. *api.Metrics implements it.
+type Gauges interface {
+	SetSource(state, detail string)
+	SetStalled(reason string)
+}
+
+// Tracker holds a Condition. It is safe for concurrent use.
+type Tracker struct {
+	gauges Gauges
+
+	mu     sync.Mutex
+	now    Condition
+	engine func() relay.Status
+}
+
+// NewTracker begins in the phase Starting. Only SetSource and SetStalled need the gauges.
+func NewTracker(gauges Gauges) *Tracker {
+	return &Tracker{gauges: gauges, now: Condition{Checks: ErrUnchecked}}
+}
+
+// Get queries no server.
+func (t *Tracker) Get() Condition {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.now
+	if t.engine != nil {
+		now.Engine = t.engine()
+	}
+	return now
+}
+
+func (t *Tracker) update(change func(*Condition)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change(&t.now)
+}
+
+// Enter begins a phase in which no engine runs.
+func (t *Tracker) Enter(phase Phase, server Server, cause error) {
+	t.update(func(c *Condition) { c.Phase, c.Server, c.Cause, t.engine = phase, server, cause, nil })
+}
+
+// Run begins the phase Running.
+func (t *Tracker) Run(engine func() relay.Status) {
+	t.update(func(c *Condition) {
+		c.Phase, c.Server, c.Cause, t.engine = Running, "", nil, engine
+		c.Since, c.HasRun = time.Now(), true
+	})
+}
+
+// SetChecks sets Condition.Checks.
+func (t *Tracker) SetChecks(err error) { t.update(func(c *Condition) { c.Checks = err }) }
+
+// SetSource sets Condition.Source.
+func (t *Tracker) SetSource(state, trouble string) {
+	t.gauges.SetSource(state, trouble)
+	t.update(func(c *Condition) { c.Source = Source{state, trouble} })
+}
+
+// SetStalled sets Condition.Stalled.
+func (t *Tracker) SetStalled(reason string) {
+	t.gauges.SetStalled(reason)
+	t.update(func(c *Condition) { c.Stalled = reason })
+}

@@ -1,0 +1,44 @@
+package hooks
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/observe/api"
+)
+
+func TestCredentialWarningsAreRateLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		hooks := &Headers{Metrics: api.NewMetrics("", ""), Log: slog.New(slog.NewTextHandler(&log, nil))}
+		for interval := 1; interval <= 2; interval++ {
+			for i := range 100 {
+				hooks.Failed(&relay.Event{Headers: []relay.Header{{Name: fmt.Sprint(i, "-token")}}}, &relay.Failure{}, relay.StateDead)
+			}
+			require.Equal(t, interval*credentialWarnNames, strings.Count(log.String(), "\n"))
+			time.Sleep(credentialWarnInterval)
+		}
+	})
+}
+
+func TestDroppedCloudEventsHeadersAreLogged(t *testing.T) {
+	var log strings.Builder
+	hooks := &Headers{Metrics: api.NewMetrics("", ""), Log: slog.New(slog.NewTextHandler(&log, nil)), Record: config.Record{Profile: relay.ProfileCloudEventsBinary}}
+	headers, err := relay.DecodeHeaders([]byte(`{"ce_id":"from-the-row","ce_type":"Paid","ce_datacontenttype":"text/plain","ce_tenant":"eu"}`))
+	require.NoError(t, err)
+	hooks.Sent(&relay.Event{ID: "7", Headers: headers}, relay.Receipt{}, 0, 0)
+	require.Equal(t, 1, strings.Count(log.String(), "\n"))
+	require.Contains(t, log.String(), "header=ce_id")
+	require.NotContains(t, log.String(), "from-the-row")
+	hooks.Sent(&relay.Event{ID: "8", Type: "Created", Headers: headers}, relay.Receipt{}, 0, 0)
+	require.Equal(t, 2, strings.Count(log.String(), "\n"))
+	require.Contains(t, log.String(), "header=ce_type")
+}

@@ -1,0 +1,32 @@
+// Package drivers chooses the database package for a URL. The build tag postrider_slim leaves only PostgreSQL, so other
+// packages that an embedded relay links must reach MySQL and SQLite through this one.
+package drivers
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/postgres"
+	"github.com/postrider/postrider/relay/internal/source/table"
+)
+
+// Connect implements table.Connect.
+func Connect(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+	switch db.EngineOf(o.URL) {
+	case outbox.Postgres:
+		return postgres.TableAccess(ctx, o)
+	case outbox.MySQL:
+		return connectMySQL(ctx, o)
+	case outbox.SQLite:
+		return connectSQLite(ctx, o)
+	}
+	return nil, UnknownScheme()
+}
+
+// UnknownScheme quotes nothing: in a malformed URL, the text before the first colon can hold a password.
+func UnknownScheme() error {
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
+		Reason: "invalid or unsupported URL", Fix: "use postgres://, mysql://, mariadb:// or sqlite:"}
+}

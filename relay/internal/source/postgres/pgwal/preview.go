@@ -1,0 +1,26 @@
+package pgwal
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+)
+
+// PreviewSnapshot implements cdc.Previewer.
+func (l *walLog) PreviewSnapshot(ctx context.Context, visit func(*relay.Event) error) error {
+	t, _, err := l.inspect(ctx)
+	if err != nil {
+		return err
+	}
+	if err := combine(l.checkSnapshot(ctx, t), l.checkColumns(ctx, t)); err != nil {
+		return err
+	}
+	return l.snapshot(ctx, t, "", func(events []*relay.Event) error {
+		for _, e := range events {
+			if err := visit(e); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

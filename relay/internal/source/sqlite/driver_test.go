@@ -1,0 +1,30 @@
+package sqlite
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/table"
+)
+
+// testStore also gives access to the driver. That is embedded one level deeper, so that the store's methods win.
+type testStore struct {
+	*store
+	behind
+}
+
+type behind struct{ *tableDriver }
+
+// openWithDriver is Open.
+func openWithDriver(ctx context.Context, o relay.StoreOptions) (*testStore, error) {
+	var driver *tableDriver
+	s, err := table.OpenPlain(ctx, func(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+		d, err := TableAccess(ctx, o)
+		driver, _ = d.(*tableDriver)
+		return d, err
+	}, o)
+	if err != nil {
+		return nil, err
+	}
+	return &testStore{s, behind{driver}}, nil
+}

@@ -1,0 +1,31 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+)
+
+// WithLanes returns the configuration with the lane count of its control topic, where config.AdoptLanes allows that.
+// It returns cfg itself if nothing changes or Kafka does not say; joining the group then reports any mismatch.
+func WithLanes(ctx context.Context, cfg *Target) *Target {
+	adopted := *cfg
+	if cfg.Relay.Claim == relay.ClaimLanes && adopted.AdoptLanes(func() int { return len(controlTopic(ctx, cfg).Partitions) }) {
+		return &adopted
+	}
+	return cfg
+}
+
+// controlTopic returns the zero value if Kafka does not answer.
+func controlTopic(ctx context.Context, cfg *Target) (topic kadm.TopicDetail) {
+	_ = askAdmin(ctx, cfg, 5*time.Second, func(ctx context.Context, admin *kadm.Client) error {
+		name := relay.ControlTopic(cfg.Outbox.Name)
+		topics, err := admin.ListTopics(ctx, name)
+		topic = topics[name]
+		return err
+	})
+	return topic
+}

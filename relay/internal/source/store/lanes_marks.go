@@ -1,0 +1,66 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+)
+
+// byRowID spares each batch of a topic search the scan of all FAILED rows.
+type byRowID struct{ Queue }
+
+func (q byRowID) ReadRows(ctx context.Context, ids []string, visit func(*relay.EventRow) error) error {
+	return q.SQL().ReadRows(ctx, ids, visit)
+}
+
+// markSent marks those of the sent events that the table does not show as sent, and counts them.
+func markSent(ctx context.Context, store Queue, sent []relay.SentRow) (int, error) {
+	marks, err := relay.MissingMarks(ctx, byRowID{store}, sent)
+	if err != nil {
+		return 0, err
+	}
+	return len(marks), mark(ctx, store, marks, sent)
+}
+
+// mark writes the marks and reads them back, since a trigger or a row security policy can drop one silently.
+func mark(ctx context.Context, store Queue, marks []relay.Outcome, sent []relay.SentRow) error {
+	const perStatement = 2000
+	refused := &relay.SetupError{Kind: relay.SetupConflict, Thing: "lanes not reset",
+		Fix: "wait for the lock, or correct the constraint, trigger or policy to allow the update, then repeat the command"}
+	for part := range slices.Chunk(marks, perStatement) {
+		if _, err := store.Settle(ctx, part); err != nil {
+			refused.Reason, refused.Err = "events that are in Kafka cannot be marked as sent: "+err.Error(), err
+			return refused
+		}
+	}
+	left, err := relay.MissingMarks(ctx, byRowID{store}, sent)
+	if err != nil || len(left) == 0 {
+		return err
+	}
+	refused.Reason = fmt.Sprintf("%d events that are in Kafka cannot be marked as sent, such as row %s", len(left), left[0].Row)
+	return refused
+}
+
+// markInto returns a topicSearch.found that marks the rows and counts them.
+func markInto(q Queue, count *int) func(context.Context, []relay.SentRow) error {
+	return func(ctx context.Context, sent []relay.SentRow) error {
+		n, err := markSent(ctx, q, sent)
+		*count += n
+		return err
+	}
+}
+
+// countInto is markInto for a dry run. The progress and a search may both report a row.
+func countInto(q Queue, count *int) func(context.Context, []relay.SentRow) error {
+	rows := map[relay.RowID]bool{}
+	return func(ctx context.Context, sent []relay.SentRow) error {
+		marks, err := relay.MissingMarks(ctx, byRowID{q}, sent)
+		for i := range marks {
+			rows[marks[i].Row] = true
+		}
+		*count = len(rows)
+		return err
+	}
+}

@@ -1,0 +1,50 @@
+package store
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+)
+
+var errRelayRunning = &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox", Reason: "a relay is running on it",
+	Fix: "stop all relays (postrider status lists them), then repeat the command"}
+
+// openExclusive opens a table under a name that no relay can have, so that its lock excludes them all.
+func openExclusive(ctx context.Context, cfg *Target, table relay.Table, role Role) (Queue, error) {
+	return openAs(ctx, cfg, "operator command", table, role)
+}
+
+func openAs(ctx context.Context, cfg *Target, name string, table relay.Table, role Role) (Queue, error) {
+	o := options(cfg, role)
+	o.Name, o.Table, o.Claim, o.Lanes = name, table, relay.ClaimLanes, 1
+	return openQueue(ctx, o)
+}
+
+// openPolled opens the outbox table of a log-only configuration as a marking relay would, and returns that relay's
+// relay.after_send. The queue is nil if there can be no such relay. Log-only relays share its lock.
+func openPolled(ctx context.Context, cfg *Target) (q Queue, mode string, err error) {
+	table := cfg.Table()
+	for _, table.AfterSend = range []string{"mark", "delete"} {
+		if q, err = openAs(ctx, cfg, "log-only mode", table, Read); err == nil {
+			return q, table.AfterSend, nil
+		}
+		if setup := relay.AsSetup(err); setup == nil || setup.Kind == relay.SetupUnreachable {
+			return nil, "", err
+		}
+	}
+	return nil, "", nil
+}
+
+// acquire keeps relays on standby until the queue is closed. If one is running, it closes the queue and returns busy.
+func acquire(ctx context.Context, q Queue, busy error) error {
+	ctx, refuse := context.WithCancelCause(ctx)
+	defer refuse(nil)
+	_, err := q.Acquire(ctx, func(string) { refuse(busy) })
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		_ = q.Close()
+	}
+	return err
+}

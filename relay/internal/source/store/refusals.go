@@ -1,0 +1,47 @@
+package store
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event/preflight"
+	"github.com/postrider/postrider/relay/internal/kafka/binding"
+	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/source/drivers"
+	"github.com/postrider/postrider/relay/internal/source/table"
+	"github.com/postrider/postrider/relay/internal/source/table/mapping"
+)
+
+// Refusals returns what the outbox table's catalog shows to be wrong with the configuration. outbox may be nil.
+func Refusals(ctx context.Context, cfg *Target, outbox Outbox) (found []preflight.Refusal, err error) {
+	if m, ok := outbox.(*marked); ok {
+		found, err = m.Refusals(ctx)
+	} else if !cfg.LogOnly() || !cfg.Table().Own {
+		found, err = table.Refusals(ctx, drivers.Connect, options(cfg, Read))
+	}
+	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
+		return nil, nil // Opening the table or its log reports that.
+	}
+	return slices.DeleteFunc(found, func(r preflight.Refusal) bool {
+		switch r.ID {
+		case preflight.NumericIDs: // Debezium's consumers know events by their bare ids.
+			return cfg.ChoosesIDPrefix() || cfg.Record.Profile == relay.ProfileDebezium
+		case preflight.UnrecordedOrder:
+			return !r.Always && mapping.Presets[cfg.Outbox.Preset].HasOrder
+		}
+		return false
+	}), err
+}
+
+// FirstStart reports whether Kafka shows that the outbox's name has no binding. It is false if this user may not look.
+func FirstStart(ctx context.Context, cfg *Target) (first bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	err = cfg.Cluster.WithControlTopic(cfg.Outbox.Name, nil, func(t *control.Topic) (err error) {
+		first, err = binding.Unbound(ctx, t, cfg.Relay.Claim == relay.ClaimLanes)
+		return err
+	})
+	return first, err
+}

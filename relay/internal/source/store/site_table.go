@@ -1,0 +1,79 @@
+package store
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/position"
+	"github.com/postrider/postrider/relay/internal/source/lineage"
+)
+
+// markedTable implements lineage.Table for a table whose rows show their state.
+type markedTable struct {
+	position.Server
+	q Queue
+}
+
+func (t markedTable) Identity(ctx context.Context) (string, error) { return t.q.Identity(ctx) }
+
+func (t markedTable) Find(ctx context.Context, w position.Witness) (lineage.Finding, error) {
+	switch {
+	case w == position.Witness{}:
+		return lineage.Sent, nil
+	case !t.isRowID(w.Row):
+		return lineage.Absent, nil
+	}
+	switch rows, err := t.q.SQL().Rows(ctx, []string{w.Row}); {
+	case err != nil, len(rows) == 0:
+		return lineage.Absent, err
+	case position.WitnessOf(w.Row, rows[0].ID, rows[0].AggregateID) != w:
+		return lineage.Reused, nil
+	case rows[0].State != relay.StateSent:
+		return lineage.Unmarked, nil
+	}
+	return lineage.Sent, nil
+}
+
+func (t markedTable) Continues(ctx context.Context, last position.Witness) (bool, error) {
+	found, err := t.Find(ctx, last)
+	return found == lineage.Sent || found == lineage.Unmarked, err
+}
+
+func (t markedTable) Row(ctx context.Context, id string) (row *relay.EventRow, err error) {
+	if t.isRowID(id) {
+		err = t.q.SQL().ReadRows(ctx, []string{id}, func(r *relay.EventRow) error {
+			row = new(*r)
+			return nil
+		})
+	}
+	return row, err
+}
+
+func (t markedTable) Waiting(ctx context.Context) ([]relay.EventRow, error) {
+	return t.q.List(ctx, relay.Filter{States: waitingStates, Limit: 100})
+}
+
+// isRowID checks an id that comes from Kafka, because a plain table puts it into SQL as it is.
+func (t markedTable) isRowID(row string) bool {
+	return row != "" && (t.q.SQL().Mapped != nil || db.IsInteger(row))
+}
+
+// logOnlyTable implements lineage.Table for a parked table.
+type logOnlyTable struct {
+	markedTable
+	cfg *Target
+}
+
+func (t logOnlyTable) Find(ctx context.Context, w position.Witness) (lineage.Finding, error) {
+	// An operator's snapshot repeats events on purpose, and source resume has searched the topics already.
+	if state, err := readParkedState(ctx, t.cfg); state.restarted || err != nil {
+		return lineage.Sent, err
+	}
+	return t.markedTable.Find(ctx, w)
+}
+
+func (t logOnlyTable) Continues(ctx context.Context, _ position.Witness) (bool, error) {
+	st, err := ShowSource(ctx, t.cfg)
+	return st.State != PositionLost, err
+}

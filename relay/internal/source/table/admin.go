@@ -1,0 +1,73 @@
+package table
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+)
+
+// Counts implements relay.Admin.
+func (s *Store) Counts(ctx context.Context, bound int) (relay.Counts, error) {
+	if err := s.db.Ready(ctx, false); err != nil {
+		return relay.Counts{}, err
+	}
+	if s.plan.Counts != nil {
+		return s.plan.Counts(ctx, s.SQL(), bound)
+	}
+	return s.SQL().Counts(ctx, bound)
+}
+
+// CountUnknown implements relay.UnknownCounter.
+func (s *Store) CountUnknown(ctx context.Context) (relay.Count, error) {
+	return s.layout.countUnknown(ctx)
+}
+
+// List implements relay.Admin.
+func (s *Store) List(ctx context.Context, f relay.Filter) ([]relay.EventRow, error) {
+	return s.SQL().List(ctx, f)
+}
+
+// Get implements relay.Admin.
+func (s *Store) Get(ctx context.Context, eventID string) (relay.EventRow, bool, error) {
+	return s.SQL().Get(ctx, eventID)
+}
+
+// Retry implements relay.Admin.
+func (s *Store) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, skipped int64, err error) {
+	return s.SQL().Retry(ctx, f, dryRun)
+}
+
+// Discard implements relay.Admin.
+func (s *Store) Discard(ctx context.Context, f relay.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
+	return s.SQL().Discard(ctx, f, reason, dryRun)
+}
+
+// KeepsDiscarded implements relay.Admin.
+func (s *Store) KeepsDiscarded() bool { return s.SQL().KeepsDiscarded() }
+
+// LockRetention takes the table's retention lock, or returns nil if it is held.
+func (s *Store) LockRetention(ctx context.Context) (*db.Lock, error) {
+	return s.db.LockRetention(ctx)
+}
+
+// TableBytes returns the size of the outbox table.
+func (s *Store) TableBytes(ctx context.Context) (int64, error) { return s.db.TableBytes(ctx) }
+
+// SQL describes the table to operators' commands and to retention. It is not for use by applications.
+// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
+func (s *Store) SQL() *sqlstore.Admin {
+	a := s.db.SQL()
+	a.Columns, a.SkipDead, a.AllowCascade = s.m.Columns, s.skipsDead(), s.options.Table.AllowCascade
+	created := s.kind(a.Columns.CreatedAt) // Text may or may not have an offset.
+	a.ZoneAssumed = !s.options.Table.Own && s.options.Table.TimeZone == "" && (created == db.KindLocalTime || created == db.KindText)
+	s.layout.describe(a)
+	a.Name, a.Quote, a.Param = s.Table, s.sql.Quote, s.sql.Param // These depend on neither the layout nor the driver's plan.
+	return a
+}
+
+// Redirects returns the topics that operators chose for rows. It is for the relay, not for use by applications.
+func (s *Store) Redirects(ctx context.Context, rows []relay.RowID) (map[relay.RowID]string, error) {
+	return s.SQL().Redirects(ctx, rows)
+}

@@ -1,0 +1,25 @@
+package mapping
+
+import (
+	"strings"
+
+	"github.com/postrider/postrider/relay/internal/engine"
+)
+
+// What Spring Modulith's table needs.
+const (
+	ListenerColumn = "listener_id"
+
+	ListenersCause = "Spring Modulith has a row for each event and listener, so events would be published twice, and other listeners' rows completed"
+	ListenersFix   = "set outbox.where: {listener_id: ID} to the listener that sends events to Kafka; SELECT DISTINCT listener_id lists them"
+)
+
+// IsModulith reports whether the table is Spring Modulith's, whatever the preset.
+func (c Catalog) IsModulith() bool {
+	return c.Find(ListenerColumn) != "" && c.Find(Presets[SpringModulith].Columns.Payload) != ""
+}
+
+// IgnoresListeners reports whether a mapping neither selects rows by their listener, nor gives each listener a topic.
+func IgnoresListeners(t relay.Table) bool {
+	return !strings.Contains(strings.ToLower(string(t.Where)+t.Columns.Topic), ListenerColumn)
+}

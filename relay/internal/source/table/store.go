@@ -1,0 +1,187 @@
+// Package table is the one store for outbox tables, on every database. It opens and checks a table, answers the relay's
+// lookups and describes the table to operators' commands. A database package is its Driver: see driver.go.
+//
+// A table has one of two layouts, which layout_choice.go decides between:
+//
+//   - A plain table (plain*.go) keeps each row's state in the row, as package state defines. Its driver scans and marks it.
+//   - A mapped table (mapped*.go) is any other. This package scans and marks it, and keeps failures in a companion table.
+package table
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event/schedule"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/position"
+	"github.com/postrider/postrider/relay/internal/source/table/mapping"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+)
+
+var _ relay.LaneStore = (*Store)(nil)
+
+// Store is an outbox table. Each database's public Store embeds it, so its exported methods are permanent.
+type Store struct {
+	dialect
+	db      Driver
+	layout  layout
+	plan    Plan
+	lanes   *Lanes
+	claims  *sqlstore.Claims
+	options relay.StoreOptions
+	m       *mapping.Mapping
+	states  relay.States // as configured, without an unused value that the column cannot hold
+	// rule and backdated are those of state.Table.
+	rule      schedule.Rule
+	backdated bool
+	lookahead Lookahead
+	// held has the delayed rows that a service may be canceling, and shareLock is the clause that finds them.
+	held      sqlstore.Claims
+	shareLock string
+	afterScan func(context.Context) error // see CheckFetches
+
+	// The fields of this group and the next two are for the mapped layout.
+	order      []string // the order columns, then the tie-breakers
+	idIndex    string   // MySQL: the hint for lookups by row id
+	zeroUnsent bool     // a zero sent_at also means unsent
+	tagColumn  string   // see tag
+
+	companion    string // quoted
+	storedIDs    string // if read-only: WHEN clauses for the companion rows that spell their id differently
+	hasCompanion bool   // false only if read-only
+	rematched    bool   // storedIDs covers a change of the id columns
+
+	former     string // the companion from before the table was renamed, if it holds formerRows
+	formerRows []relay.RowID
+
+	diagnoses diagnosis.List
+}
+
+// layout is what differs between plain and mapped tables, apart from the Plan.
+type layout interface {
+	// blockers implements Doubts.
+	blockers(ctx context.Context, limit int) ([]relay.Doubt, error)
+	// find returns the state of those rows that exist.
+	find(ctx context.Context, ids []relay.RowID, withEventIDs bool) (map[relay.RowID]*relay.Event, error)
+	// stillDue returns the kinds of those delayed events that their rows still hold, and that the locking clause does not skip.
+	stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]schedule.Kind, error)
+	describe(*sqlstore.Admin)
+	countUnknown(context.Context) (relay.Count, error)
+	opaqueRows() bool
+}
+
+// Fetch implements relay.Store.
+func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+	got, _, err := FetchWithShortDelays(ctx, s, f)
+	return got, err
+}
+
+// FetchWithShortDelays is Store.Fetch, and also returns the due times of the events of the kind schedule.Short.
+func FetchWithShortDelays(ctx context.Context, s *Store, f relay.Fetch) (got relay.Fetched, short map[relay.RowID]time.Time, err error) {
+	f, _ = s.held.Begin(f)
+	if f.Limit = max(f.Limit, 1); s.lanes.none() {
+		return s.held.End(got), nil, nil
+	}
+	if err := s.refreshLookahead(ctx); err != nil {
+		return got, nil, err
+	}
+	began := time.Now()
+	if got, err = s.checkedScan(ctx, f); err != nil {
+		s.lookahead.EndAll() // Older rows of a waiting key may have been lost with the batch.
+		return got, nil, err
+	}
+	s.lookahead.lastFetch = time.Since(began)
+	got.Events, short = s.withoutCanceled(ctx, got.Events)
+	return s.held.End(got), short, nil
+}
+
+// Settle implements relay.Store.
+func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.RowID, err error) {
+	return s.plan.Marker.Settle(ctx, outs)
+}
+
+// Rescan makes the following calls of Fetch start at the oldest pending row. It must not run during a Fetch.
+func (s *Store) Rescan(ctx context.Context) error { return s.plan.Scanner.Rescan(ctx) }
+
+// Unclaimed tells the relay which due rows could not be claimed. Later rows of their keys wait.
+func (s *Store) Unclaimed() []markerr.Unclaimed { return append(s.claims.List(), s.held.List()...) }
+
+// SweepFound counts the new rows below PostgreSQL's cursor that only the slow sweep has found. Rows that an operator
+// makes new by SQL are among them, and any other is a bug.
+func (s *Store) SweepFound() int64 {
+	if s.plan.SweepFound == nil {
+		return 0
+	}
+	return s.plan.SweepFound()
+}
+
+// Notices are facts about the table, logged at start.
+func (s *Store) Notices() []string { return s.diagnoses.Notices() }
+
+// Warnings are problems that an operator should fix, logged at start.
+func (s *Store) Warnings() []string { return s.diagnoses.Warnings() }
+
+// Diagnoses has the notices and the warnings as values, for postrider doctor. It is not for use by applications.
+func (s *Store) Diagnoses() diagnosis.List { return s.diagnoses }
+
+// Acquire implements relay.Store.
+func (s *Store) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
+	return s.db.Acquire(ctx, standby)
+}
+
+// Identity names the database and table.
+func (s *Store) Identity(ctx context.Context) (string, error) { return s.db.Identity(ctx) }
+
+// Server returns the value for kafka.GroupOptions.Server.
+func (s *Store) Server() position.Server { return position.ServerOf(s.db) }
+
+// SingleWriter reports whether concurrent marks would only wait for each other.
+func (s *Store) SingleWriter() bool { return s.sql.Traits().Embedded }
+
+// OpaqueRows reports whether row ids say nothing about order, even if they are numbers.
+func (s *Store) OpaqueRows() bool { return s.layout.opaqueRows() }
+
+// Close implements relay.Store.
+func (s *Store) Close() error { return s.db.Close() }
+
+func (s *Store) integerID() bool { return len(s.m.ID) == 1 && s.kind(s.m.ID[0]) == db.KindInteger }
+
+func (s *Store) skipsDead() bool { return s.options.OnDead == relay.OnDeadSkip }
+
+func (s *Store) deletes() bool { return s.options.Table.AfterSend == "delete" }
+
+// scalar returns the value of a query for one row and column.
+func (s *Store) scalar(ctx context.Context, query string) (value string, found bool, err error) {
+	err = s.db.Read(ctx, query, func(values [][]byte) error {
+		value, found = string(values[0]), true
+		return nil
+	})
+	return value, found, err
+}
+
+// exists reports whether a query has a row, given its text after FROM.
+func (s *Store) exists(ctx context.Context, from string) (bool, error) {
+	_, found, err := s.scalar(ctx, "SELECT 1 FROM "+from+" LIMIT 1")
+	return found, err
+}
+
+// integer reads a number from the database. NULL is 0.
+func integer(value []byte) int64 {
+	if value == nil {
+		return 0
+	}
+	n, _ := strconv.ParseInt(string(value), 10, 64)
+	return n
+}
+
+// AwaitStandby returns once a synchronous standby has every mark that is visible.
+func (s *Store) AwaitStandby(ctx context.Context) error {
+	if replicated, ok := s.db.(interface{ AwaitStandby(context.Context) error }); ok {
+		return replicated.AwaitStandby(ctx)
+	}
+	return nil
+}
