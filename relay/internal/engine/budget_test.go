@@ -10,8 +10,8 @@ import (
 
 func TestBudget_EventIsReleasedOnce(t *testing.T) {
 	t.Parallel()
-	b, e := budget.New(budget.Amount{Events: 3, Bytes: 1 << 20}), &Event{Payload: make([]byte, 1000)}
-	b.Acquire(amountOf([]*Event{e}))
+	b, e := budget.New(budget.Amount{Events: 3, Bytes: 1 << 20}), &tracked{Event: &Event{Payload: make([]byte, 1000)}}
+	b.Acquire(amountOf([]*tracked{e}))
 	require.Equal(t, budget.Amount{Events: 1, Bytes: e.Size()}, b.Used())
 	b.Release(e.takeShare())
 	b.Release(e.takeShare())

@@ -1,9 +1,7 @@
 package relay
 
 import (
-	"bytes"
 	"context"
-	"strconv"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
@@ -21,37 +19,14 @@ type pendingDeadLetter struct {
 // the retry starts over, with the event's own topic.
 const deadLetterRetry = 30 * time.Second
 
-// queueDeadLetter builds the dead-letter record, with the cause in its headers, and queues it for the sender's loop.
+// queueDeadLetter queues the dead-letter record for the sender's loop.
 func (s *sender) queueDeadLetter(dead pendingMark, f *Failure, topic string) {
-	e := dead.event
-	rec := s.o.Encode.deadLetter(e, s.o.DeadLetterTopic)
-	if e.Key != nil {
-		rec.Key = []byte(*e.Key)
-	}
-	if !s.publishable(e, rec) {
-		rec.Headers = append(rec.Headers, Header{"postrider_dead_unconverted", []byte("true")})
-	}
-	rec.Headers = append(rec.Headers,
-		Header{"postrider_dead_topic", []byte(topic)},
-		Header{"postrider_dead_class", []byte(f.Class)},
-		Header{"postrider_dead_code", []byte(f.Code)},
-		Header{"postrider_dead_reason", []byte(f.Text)},
-		Header{"postrider_dead_attempts", []byte(strconv.Itoa(e.RetryCount + 1))})
+	to, _ := s.o.Router.Route(dead.event.Event)
+	rec := s.o.Encode.DeadLetter(dead.event.Event, to, s.o.DeadLetterTopic, topic, f)
 	s.mu.Lock()
 	s.deadLetters = append(s.deadLetters, pendingDeadLetter{pendingMark: dead, rec: rec})
 	s.mu.Unlock()
 	task.Signal(s.wake)
-}
-
-// publishable reports whether a dead-letter record has the key, value and partition that its event is published with,
-// so that it may be replayed as it is. It never calls Convert, which can wait for a schema registry.
-func (s *sender) publishable(e *Event, dead Record) bool {
-	encoder, protected := s.o.Encode, *e
-	encoder.Validate, encoder.Transform, protected.Payload = nil, nil, dead.Value
-	to, _ := s.o.Router.Route(e)
-	want, failure := encoder.build(&protected, to)
-	return encoder.Convert == nil && failure == nil && want.Partition == nil && bytes.Equal(want.Key, dead.Key) &&
-		bytes.Equal(want.Value, dead.Value) && (want.Value == nil) == (dead.Value == nil)
 }
 
 func (s *sender) takeDeadLetters() []pendingDeadLetter {

@@ -3,9 +3,6 @@ package relay
 import (
 	"errors"
 	"time"
-
-	"github.com/postrider/postrider/relay/internal/engine/gate"
-	"github.com/postrider/postrider/relay/internal/share/budget"
 )
 
 // RowID names one row of the outbox in the form its Store gave it (decimal digits, uuid text, …).
@@ -64,11 +61,6 @@ type Event struct {
 	// Malformed is set when the row's own columns cannot be turned into a record (headers that are not
 	// a JSON object, for example). Such an event is never sent: it becomes DEAD with this reason.
 	Malformed error
-
-	order      gate.Event // The gate's view of the event. Without lanes, its Lane is the flow.
-	readAt     time.Time  // When it was read, by the relay's clock.
-	released   bool       // Its share of the budget has been released.
-	redirected bool       // Topic is an operator's choice and is not in the row; see poller.redirect.
 }
 
 // Size is what the event counts against byte limits: its variable parts plus a fixed overhead a row.
@@ -87,24 +79,6 @@ func (e *Event) Size() int64 {
 		n += int64(len(rejected.text))
 	}
 	return n
-}
-
-// amountOf returns what events count against the budget.
-func amountOf(evs []*Event) (total budget.Amount) {
-	for _, e := range evs {
-		total.Add(e.Size())
-	}
-	return total
-}
-
-// takeShare returns the event's share of the budget the first time, and nothing afterwards: an event whose result is
-// late leaves the budget before it is settled. It needs no lock, since one stage owns an event at a time.
-func (e *Event) takeShare() budget.Amount {
-	if e.released {
-		return budget.Amount{}
-	}
-	e.released = true
-	return budget.Amount{Events: 1, Bytes: e.Size()}
 }
 
 // Record is an event once it is Kafka's.

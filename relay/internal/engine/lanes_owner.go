@@ -56,7 +56,7 @@ func newOwner(o Options, store *resolvedStore, g *gate.Gate, wake func(), maxBlo
 }
 
 // setLane sets an event's lane. Without lanes it sets the flow, for which a cheaper hash will do.
-func (w *owner) setLane(e *Event) {
+func (w *owner) setLane(e *tracked) {
 	text := string(e.Row)
 	if e.Key != nil {
 		text = *e.Key
@@ -70,7 +70,7 @@ func (w *owner) setLane(e *Event) {
 }
 
 // owns reports whether this relay may send the event and mark it as failed.
-func (w *owner) owns(e *Event) bool {
+func (w *owner) owns(e *tracked) bool {
 	if w.laneCount == 0 {
 		return true
 	}

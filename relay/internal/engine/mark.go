@@ -16,7 +16,7 @@ import (
 
 // pendingMark is an outcome that has yet to be written to its row.
 type pendingMark struct {
-	event  *Event
+	event  *tracked
 	out    Outcome
 	marked func() // It is Result.Marked, and may be nil.
 }

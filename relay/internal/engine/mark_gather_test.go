@@ -16,7 +16,7 @@ func TestSettler_GathersOnlyAFewMarks(t *testing.T) {
 	writes := func(n int, change func(*pendingMark)) func(*settler) {
 		return func(s *settler) {
 			for range n {
-				m := pendingMark{event: &Event{}, out: Outcome{From: StateNew, State: StateSent}, marked: func() {}}
+				m := pendingMark{event: &tracked{Event: &Event{}}, out: Outcome{From: StateNew, State: StateSent}, marked: func() {}}
 				change(&m)
 				s.push([]pendingMark{m})
 			}

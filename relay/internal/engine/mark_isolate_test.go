@@ -38,7 +38,7 @@ func TestRejectedMark_OutageDuringIsolationUsesNoAttempt(t *testing.T) {
 	var w markWrite
 	for _, row := range []RowID{"1", "2"} {
 		out := Outcome{Row: row, From: StateFailed, State: StateFailed, Attempt: true}
-		w.batch = append(w.batch, pendingMark{event: &Event{Row: row}, out: out})
+		w.batch = append(w.batch, pendingMark{event: &tracked{Event: &Event{Row: row}}, out: out})
 	}
 	result, err := s.write(t.Context(), &w)
 	require.NoError(t, err)

@@ -31,7 +31,7 @@ type unmarkedRow struct {
 	cause error
 	attrs []any // The event's log fields.
 	// event is set for outcomes other than SENT. It stays in flight at the gate, which keeps its key blocked.
-	event *Event
+	event *tracked
 	// release is Result.Marked. It is called once the row is marked or its progress is saved elsewhere.
 	release []func()
 	tried   uint64 // The last round that singled the row out, or 0.
@@ -68,7 +68,7 @@ func (u *unmarked) adopt(batch []pendingMark, rejected map[RowID]rejection) {
 		return
 	}
 	var rows []*unmarkedRow
-	var published []*Event
+	var published []*tracked
 	for _, b := range batch {
 		if rejected[b.out.Row].err == nil {
 			continue
@@ -173,7 +173,7 @@ func (u *unmarked) run(ctx context.Context) {
 
 // finish makes a last attempt for published events, after run has returned.
 func (u *unmarked) finish(ctx context.Context) {
-	u.returnUnsent(func(*Event) bool { return true })
+	u.returnUnsent(func(*tracked) bool { return true })
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
 	for u.retry(last) > 0 {
@@ -188,7 +188,7 @@ func (u *unmarked) retryAll(ctx context.Context) {
 		if !task.Sleep(ctx, firstMarkRetry) { // A revoked lane must not wait for the backoff.
 			return
 		}
-		u.returnUnsent(func(e *Event) bool { return !u.owner.owns(e) })
+		u.returnUnsent(func(e *tracked) bool { return !u.owner.owns(e) })
 		if time.Now().Before(due) {
 			continue
 		}
@@ -204,7 +204,7 @@ func (u *unmarked) retryAll(ctx context.Context) {
 }
 
 // returnUnsent abandons the outcomes of unpublished events: whoever reads them next makes another attempt.
-func (u *unmarked) returnUnsent(match func(*Event) bool) {
+func (u *unmarked) returnUnsent(match func(*tracked) bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, r := range u.rows {

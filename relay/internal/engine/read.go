@@ -73,12 +73,12 @@ func (r *Relay) read(ctx, fetchCtx context.Context) error {
 }
 
 // dispatch queues events for their flows. A key has one lane and a lane one flow, so a key keeps its order.
-func (r *Relay) dispatch(evs []*Event) {
+func (r *Relay) dispatch(evs []*tracked) {
 	if len(r.send) == 1 {
 		r.send[0].queue.Push(evs)
 		return
 	}
-	shares := make([][]*Event, len(r.send))
+	shares := make([][]*tracked, len(r.send))
 	for _, e := range evs {
 		flow := r.spread.flow(e)
 		shares[flow] = append(shares[flow], e)

@@ -155,19 +155,3 @@ func blockingRows(ds []Doubt) []gate.BlockingRow {
 	}
 	return rows
 }
-
-// prepareForGate fills in the gate's view of events that were just read, and returns those views.
-func prepareForGate(evs []*Event) []*gate.Event {
-	views := make([]*gate.Event, len(evs))
-	for i, e := range evs {
-		e.order = gate.Event{
-			Row: gate.RowID(e.Row), Key: e.Key, State: gate.State(e.State),
-			ID: e.ID, Tag: e.Tag, Claimed: e.Claim != "",
-		}
-		if e.State == StateNew {
-			e.order.Due = e.NotBefore
-		}
-		views[i] = &e.order
-	}
-	return views
-}

@@ -84,7 +84,7 @@ func (p *poller) idlePause() time.Duration {
 }
 
 // measure records a successful read that began at the given time. If it has events, a new series of pauses begins.
-func (p *poller) measure(began time.Time, evs []*Event) {
+func (p *poller) measure(began time.Time, evs []*tracked) {
 	if len(evs) == 0 {
 		p.emptyRead += (time.Since(began) - p.emptyRead) / 8
 		return
@@ -113,7 +113,7 @@ func (p *poller) measure(began time.Time, evs []*Event) {
 }
 
 // cameDue reports whether an event is a retry or was scheduled.
-func cameDue(e *Event) bool { return e.RetryCount > 0 || !e.NotBefore.IsZero() }
+func cameDue(e *tracked) bool { return e.RetryCount > 0 || !e.NotBefore.IsZero() }
 
 // woken counts a call of Wake. A commit is in the log before it is visible, so short pauses follow until events are found.
 func (p *poller) woken() { p.wakes, p.pauses, p.firstPause = p.wakes+1, 0, minPause }

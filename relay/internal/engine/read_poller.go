@@ -63,7 +63,7 @@ func newPoller(o Options, store *resolvedStore, w *owner, g *gate.Gate, s *sprea
 }
 
 // read polls once. It returns no events when nothing is due.
-func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*Event, error) {
+func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*tracked, error) {
 	now := time.Now()
 	p.takeWakes()
 	p.gate.ExpireWaits(now)
@@ -95,7 +95,7 @@ func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*Event,
 
 // fetch queries the store and admits the events to the gate. It holds readLock throughout, so the lanes cannot change
 // before those events are in flight.
-func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched, evs []*Event, err error) {
+func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched, evs []*tracked, err error) {
 	p.owner.readLock <- struct{}{}
 	defer func() { <-p.owner.readLock }()
 	ctx, end := p.owner.fetchContext(ctx)
@@ -105,21 +105,22 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 	}
 	excluded := p.owner.unmarked.excluded()
 	snapshot := p.snapshot(&f)
-	got, views, err := p.query(ctx, f)
+	got, read, err := p.query(ctx, f)
 	if err != nil {
 		p.gate.Restore(snapshot)
-		p.gate.Reread(views) // The store has moved past these events.
+		p.gate.Reread(viewsOf(read)) // The store has moved past these events.
 		return got, nil, cmp.Or(context.Cause(ctx), err)
 	}
-	evs, views = got.Events[:0], views[:0]
-	for _, e := range got.Events {
+	evs = read[:0]
+	for _, e := range read {
 		p.reads++
 		e.order.Seq, e.readAt = p.reads, now
 		p.owner.setLane(e)
 		if p.owner.owns(e) {
-			evs, views = append(evs, e), append(views, &e.order)
+			evs = append(evs, e)
 		}
 	}
+	views := viewsOf(evs)
 	p.spread.assign(got.More, len(evs), now)
 	if p.gate.ApplyBarriers(views, !got.More && len(p.store.unclaimed()) == 0) {
 		got.More = true // The new heads may be due, or new barriers may have older rows.
@@ -134,7 +135,7 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 }
 
 // query runs the statements of one read. If one fails after the Fetch, it returns the fetched events with the error.
-func (p *poller) query(ctx context.Context, f Fetch) (got Fetched, views []*gate.Event, err error) {
+func (p *poller) query(ctx context.Context, f Fetch) (got Fetched, evs []*tracked, err error) {
 	if p.strayClaims {
 		if _, err := p.reloadBlockingRows(ctx); err != nil {
 			return got, nil, err
@@ -144,13 +145,13 @@ func (p *poller) query(ctx context.Context, f Fetch) (got Fetched, views []*gate
 	if got, err = p.store.Fetch(ctx, f); err != nil {
 		return Fetched{}, nil, err
 	}
-	views = prepareForGate(got.Events)
+	evs = track(got.Events)
 	p.gate.AddBarriers(blockingRows(got.Doubts))
-	if err = p.redirect(ctx, got.Events); err == nil && p.gate.HasUnknownRetry(views) {
+	if err = p.redirect(ctx, evs); err == nil && p.gate.HasUnknownRetry(viewsOf(evs)) {
 		// Someone else made it due, perhaps with older rows of its key that a scan by retry time has yet to return.
 		_, err = p.reloadBlockingRows(ctx)
 	}
-	return got, views, err
+	return got, evs, err
 }
 
 // logSweep reports events that polling should have found long ago.
@@ -169,7 +170,7 @@ func (p *poller) logSweep() {
 
 // redirect applies the topics that an operator has chosen. Only an event with a retry count can have one, so others
 // cost no query.
-func (p *poller) redirect(ctx context.Context, evs []*Event) error {
+func (p *poller) redirect(ctx context.Context, evs []*tracked) error {
 	if p.store.redirector == nil {
 		return nil
 	}

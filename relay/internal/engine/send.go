@@ -21,7 +21,7 @@ const unavailableWait = 3 * time.Second
 type sender struct {
 	o      Options
 	sink   resolvedSink
-	queue  *budget.Queue[*Event]
+	queue  *budget.Queue[*tracked]
 	owner  *owner
 	gate   *gate.Gate
 	budget *budget.Budget
@@ -47,7 +47,7 @@ type sender struct {
 func newSender(o Options, sink resolvedSink, w *owner, g *gate.Gate, b *budget.Budget, s *settler,
 	st *status) *sender {
 	return &sender{
-		o: o, sink: sink, queue: budget.NewQueue[*Event](), owner: w, gate: g, budget: b, settle: s, status: st,
+		o: o, sink: sink, queue: budget.NewQueue[*tracked](), owner: w, gate: g, budget: b, settle: s, status: st,
 		ramp:       budget.Ramp{First: o.Batch, Largest: sink.backlogBatch, ThrottledSince: sink.throttledSince},
 		setupDelay: retryDelay{first: 500 * time.Millisecond, longest: 15 * time.Second},
 		stallDelay: retryDelay{first: 50 * time.Millisecond, longest: time.Second},
@@ -133,7 +133,7 @@ func (s *sender) shutDown(drainCtx context.Context) {
 
 // sendBatch writes events. Those that failed because of the relay's own setup are written again, in order and without
 // using an attempt, until they succeed or reading stops. It reports whether the last Write made progress.
-func (s *sender) sendBatch(readCtx, drainCtx context.Context, todo []*Event) (progressed bool) {
+func (s *sender) sendBatch(readCtx, drainCtx context.Context, todo []*tracked) (progressed bool) {
 	for {
 		todo, progressed = s.writeBatch(drainCtx, todo)
 		if len(todo) == 0 {
@@ -165,7 +165,7 @@ func (s *sender) pauseIfStalled(ctx context.Context, progressed bool) {
 
 // writeBatch makes one Write. It returns the events to write again, and whether there was progress: an acknowledgement,
 // a rejection, or a batch that the gate held back entirely.
-func (s *sender) writeBatch(ctx context.Context, evs []*Event) (resend []*Event, progressed bool) {
+func (s *sender) writeBatch(ctx context.Context, evs []*tracked) (resend []*tracked, progressed bool) {
 	b := newBatchWrite(s, len(evs))
 	for _, e := range evs {
 		if !s.owner.owns(e) || !s.gate.MaySend(&e.order) || s.claimHalfExpired(e) {
@@ -193,21 +193,21 @@ func (s *sender) writeBatch(ctx context.Context, evs []*Event) (resend []*Event,
 
 // claimHalfExpired reports whether a claim is so old that another relay could take the row over during the send. The
 // age counts from before the claim was written, so it is never underestimated.
-func (s *sender) claimHalfExpired(e *Event) bool {
+func (s *sender) claimHalfExpired(e *tracked) bool {
 	return e.Claim != "" && time.Since(e.readAt) > s.o.ClaimTimeout/2
 }
 
 // encode routes and encodes an event.
-func (s *sender) encode(e *Event) (Record, *Failure) {
+func (s *sender) encode(e *tracked) (Record, *Failure) {
 	if e.Malformed != nil {
 		return Record{}, &Failure{Class: ClassPermanent, Code: "ROW_MALFORMED", Text: e.Malformed.Error(),
 			Hint: "fix the row, then run postrider events retry EVENT_ID"}
 	}
-	d, failure := s.o.Router.Route(e)
+	d, failure := s.o.Router.Route(e.Event)
 	if failure != nil {
 		return Record{Topic: d.Topic}, failure
 	}
-	rec, failure := s.o.Encode.Encode(e, d)
+	rec, failure := s.o.Encode.Encode(e.Event, d)
 	rec.Topic, rec.EventKey = d.Topic, e.Key
 	if s.owner.laneCount > 0 {
 		rec.Row, rec.Event, rec.Lane = e.Row, HashEvent(rowtag.Join(e.ID, e.Tag)), e.order.Lane
@@ -217,7 +217,7 @@ func (s *sender) encode(e *Event) (Record, *Failure) {
 
 // returnUnsent releases an event that was read and not sent. Its key stays blocked until its other events in flight are
 // back too. A claimed row is first set back to NEW.
-func (s *sender) returnUnsent(e *Event) {
+func (s *sender) returnUnsent(e *tracked) {
 	s.gate.BlockReturning(&e.order)
 	if e.Claim != "" {
 		s.settle.push([]pendingMark{{event: e, out: Outcome{
@@ -228,7 +228,7 @@ func (s *sender) returnUnsent(e *Event) {
 	s.budget.Release(e.takeShare())
 }
 
-func (s *sender) returnAllUnsent(evs []*Event) {
+func (s *sender) returnAllUnsent(evs []*tracked) {
 	for _, e := range evs {
 		s.returnUnsent(e)
 	}

@@ -15,9 +15,9 @@ type batchWrite struct {
 	// The lock of sinkWrite guards the rest.
 	outs           []pendingMark
 	failed         []failedEvent
-	resend         []*Event // Events to write again, after an error in the relay's own setup.
-	progressed     bool     // Some event was acknowledged, or rejected for a reason of its own.
-	encodeDeferred bool     // An event could not be encoded for now.
+	resend         []*tracked // Events to write again, after an error in the relay's own setup.
+	progressed     bool       // Some event was acknowledged, or rejected for a reason of its own.
+	encodeDeferred bool       // An event could not be encoded for now.
 }
 
 // newBatchWrite allocates for n events, since most of a batch is usually sent.
@@ -30,18 +30,18 @@ func newBatchWrite(s *sender, n int) *batchWrite {
 
 // failedEvent is an event that was not acknowledged, with the cause.
 type failedEvent struct {
-	event   *Event
+	event   *tracked
 	topic   string
 	failure *Failure
 }
 
-func (b *batchWrite) add(e *Event, rec Record) {
+func (b *batchWrite) add(e *tracked, rec Record) {
 	b.events, b.topics, b.recs = append(b.events, e), append(b.topics, rec.Topic), append(b.recs, rec)
 }
 
 // hasKey reports whether the write already has a record of the key.
 func (b *batchWrite) hasKey(key *string) bool {
-	return key != nil && slices.ContainsFunc(b.events, func(e *Event) bool { return e.Key != nil && *e.Key == *key })
+	return key != nil && slices.ContainsFunc(b.events, func(e *tracked) bool { return e.Key != nil && *e.Key == *key })
 }
 
 // report takes the result of one record. A failure is handled only after Write has returned, because its outcome
@@ -67,7 +67,7 @@ func (b *batchWrite) report(i int, r Result) {
 
 // finish is called once Write has returned. Events without a result block their keys first. Then the failures are
 // handled, oldest first, and all outcomes go to the settler together.
-func (b *batchWrite) finish() (resend []*Event, progressed bool) {
+func (b *batchWrite) finish() (resend []*tracked, progressed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, e := range b.events {
@@ -77,7 +77,7 @@ func (b *batchWrite) finish() (resend []*Event, progressed bool) {
 	}
 	b.markReturned()
 	slices.SortFunc(b.failed, func(x, y failedEvent) int { return cmp.Compare(x.event.order.Seq, y.event.order.Seq) })
-	slices.SortFunc(b.resend, func(x, y *Event) int { return cmp.Compare(x.order.Seq, y.order.Seq) })
+	slices.SortFunc(b.resend, func(x, y *tracked) int { return cmp.Compare(x.order.Seq, y.order.Seq) })
 	for _, r := range b.failed {
 		if overtakes(r.event, b.resend) {
 			b.sender.returnUnsent(r.event)
@@ -91,14 +91,14 @@ func (b *batchWrite) finish() (resend []*Event, progressed bool) {
 }
 
 // overtakes reports whether an earlier event of e's key is among those to be written again.
-func overtakes(e *Event, resend []*Event) bool {
-	return e.Key != nil && slices.ContainsFunc(resend, func(a *Event) bool {
+func overtakes(e *tracked, resend []*tracked) bool {
+	return e.Key != nil && slices.ContainsFunc(resend, func(a *tracked) bool {
 		return a.Key != nil && *a.Key == *e.Key && a.order.Seq < e.order.Seq
 	})
 }
 
 // handleLateResult settles an event whose result arrived after Write had returned.
-func (s *sender) handleLateResult(e *Event, topic string, r Result, started time.Time) {
+func (s *sender) handleLateResult(e *tracked, topic string, r Result, started time.Time) {
 	var outs []pendingMark
 	if r.Failure == nil {
 		outs = append(outs, s.handleAck(e, r, started))

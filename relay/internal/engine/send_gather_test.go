@@ -26,8 +26,8 @@ func TestSender_WaitsForMoreReadsOnlyInABacklog(t *testing.T) {
 		"a quota":            {true, 12, 1000, time.Second, 30 * ms, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &sender{o: Options{Batch: 4}, sink: resolvedSink{backlogBatch: c.backlogBatch}, queue: budget.NewQueue[*Event]()}
-			read := func() { s.queue.Push([]*Event{{}, {}, {}, {}}) }
+			s := &sender{o: Options{Batch: 4}, sink: resolvedSink{backlogBatch: c.backlogBatch}, queue: budget.NewQueue[*tracked]()}
+			read := func() { s.queue.Push(track([]*Event{{}, {}, {}, {}})) }
 			s.backlog.Store(c.backlog)
 			read()
 			defer time.AfterFunc(c.nextRead, read).Stop()

@@ -17,7 +17,7 @@ const (
 
 // lateEvents holds the events whose result is late. sender.mu guards it.
 type lateEvents struct {
-	events    map[RowID]*Event
+	events    map[RowID]*tracked
 	bytes     int64
 	maxEvents int
 	maxBytes  int64
@@ -25,7 +25,7 @@ type lateEvents struct {
 
 func newLateEvents(o Options) lateEvents {
 	return lateEvents{
-		events:    map[RowID]*Event{},
+		events:    map[RowID]*tracked{},
 		maxEvents: max(maxLateBatches*o.Batch, minLateEvents),
 		maxBytes:  maxLateBatches * o.BatchBytes,
 	}
@@ -37,17 +37,17 @@ type sinkWrite struct {
 	recs   []Record // A record is cleared once it is reported, so that a late one does not keep the others in memory.
 
 	mu       sync.Mutex // It is held while a result is handled, since the sink reports from any goroutine.
-	events   []*Event   // By record. An entry is nil once it is reported.
+	events   []*tracked // By record. An entry is nil once it is reported.
 	returned bool       // Write has returned, so any further result is late.
 }
 
 func newSinkWrite(s *sender, size int) sinkWrite {
-	return sinkWrite{sender: s, recs: make([]Record, 0, size), events: make([]*Event, 0, size)}
+	return sinkWrite{sender: s, recs: make([]Record, 0, size), events: make([]*tracked, 0, size)}
 }
 
 // take returns the event of a reported record. It returns nil if the result must be ignored, because the event was
 // reported before or was given up at shutdown. The caller holds the lock.
-func (w *sinkWrite) take(i int) *Event {
+func (w *sinkWrite) take(i int) *tracked {
 	e := w.events[i]
 	w.events[i], w.recs[i] = nil, Record{}
 	if e != nil && w.returned && !w.sender.removeLate(e) {
@@ -68,7 +68,7 @@ func (w *sinkWrite) markReturned() {
 
 // addLate moves an event from the budget to the late events. It returns a copy, so that one late event does not keep
 // its whole batch in memory.
-func (s *sender) addLate(e *Event) *Event {
+func (s *sender) addLate(e *tracked) *tracked {
 	s.budget.Release(e.takeShare())
 	detached := *e
 	s.mu.Lock()
@@ -82,7 +82,7 @@ func (s *sender) addLate(e *Event) *Event {
 }
 
 // removeLate forgets a late event. It reports false if dropLate has already given the event up.
-func (s *sender) removeLate(e *Event) bool {
+func (s *sender) removeLate(e *tracked) bool {
 	s.mu.Lock()
 	_, known := s.late.events[e.Row]
 	if known {
@@ -143,7 +143,7 @@ func (s *sender) lateCount() int {
 func (s *sender) dropLate() {
 	s.mu.Lock()
 	left := s.late.events
-	s.late.events, s.late.bytes = map[RowID]*Event{}, 0
+	s.late.events, s.late.bytes = map[RowID]*tracked{}, 0
 	s.mu.Unlock()
 	if len(left) == 0 {
 		return

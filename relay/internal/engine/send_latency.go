@@ -20,7 +20,7 @@ type keptDelay struct {
 	delay time.Duration
 }
 
-func (l *latencies) failed(e *Event, next State) {
+func (l *latencies) failed(e *tracked, next State) {
 	if next == StateNew && e.Delay == 0 { // An outage would fill the map with events that need no entry.
 		return
 	}
@@ -36,7 +36,7 @@ func (l *latencies) failed(e *Event, next State) {
 }
 
 // acked returns the event's latency, or 0 if it has no creation time.
-func (l *latencies) acked(e *Event, now time.Time) time.Duration {
+func (l *latencies) acked(e *tracked, now time.Time) time.Duration {
 	if e.CreatedAt.IsZero() {
 		return 0
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 // reportSent passes an acknowledged event to the hooks and the log.
-func (s *sender) reportSent(e *Event, r Receipt, now, started time.Time) {
-	s.o.Hooks.Sent(e, r, s.latencies.acked(e, now), now.Sub(started))
+func (s *sender) reportSent(e *tracked, r Receipt, now, started time.Time) {
+	s.o.Hooks.Sent(e.Event, r, s.latencies.acked(e, now), now.Sub(started))
 	level, message := slog.LevelDebug, "event sent"
 	if e.RetryCount > 0 || e.State == StateFailed {
 		level, message = slog.LevelInfo, "event sent after a failure or replay"
@@ -21,8 +21,8 @@ func (s *sender) reportSent(e *Event, r Receipt, now, started time.Time) {
 }
 
 // reportFailure passes a failure to the hooks and the log. It never logs the payload.
-func (s *sender) reportFailure(e *Event, topic string, f *Failure, next State) {
-	s.o.Hooks.Failed(e, f, next)
+func (s *sender) reportFailure(e *tracked, topic string, f *Failure, next State) {
+	s.o.Hooks.Failed(e.Event, f, next)
 	s.latencies.failed(e, next)
 	first := s.status.failed(f)
 	level, message := slog.LevelWarn, "event failed; it will be retried"
@@ -55,9 +55,9 @@ func (s *sender) reportFailure(e *Event, topic string, f *Failure, next State) {
 }
 
 // eventAttrs returns the log fields that identify an event and count its attempts.
-func eventAttrs(e *Event, tries int) []any {
+func eventAttrs(e *tracked, tries int) []any {
 	attrs := []any{"event_id", e.ID, "aggregate_id", e.AggregateID, "event_type", e.Type, "retry_count", tries}
-	if id := traceID(e); id != "" {
+	if id := traceID(e.Event); id != "" {
 		attrs = append(attrs, "trace_id", id)
 	}
 	return attrs

@@ -13,7 +13,7 @@ import (
 const CodePartitionBusy = "PARTITION_BUSY"
 
 // handleAck reports an acknowledged event and returns its mark.
-func (s *sender) handleAck(e *Event, r Result, started time.Time) pendingMark {
+func (s *sender) handleAck(e *tracked, r Result, started time.Time) pendingMark {
 	now := time.Now()
 	s.status.acked(now)
 	s.resetGrace(r.Receipt.Topic)
@@ -34,7 +34,7 @@ func (s *sender) handleFailure(outs []pendingMark, r failedEvent) []pendingMark 
 		return outs
 	case !s.gate.MayFail(&e.order):
 		// An earlier event of the key is unsettled, so this failure must not reach the table.
-		s.o.Hooks.Failed(e, f, StateNew)
+		s.o.Hooks.Failed(e.Event, f, StateNew)
 		s.returnUnsent(e)
 		return outs
 	case outage && e.Key != nil:
@@ -61,7 +61,7 @@ func (s *sender) handleFailure(outs []pendingMark, r failedEvent) []pendingMark 
 
 // retryAfterOutage returns when to try an event again. A sink reports a partition as busy for a while after a failed write.
 // An event refused for that reason is retried with those of that write, or the two waits would add up.
-func (s *sender) retryAfterOutage(e *Event, f *Failure) time.Time {
+func (s *sender) retryAfterOutage(e *tracked, f *Failure) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at := time.Now().Add(unavailableWait)
@@ -74,7 +74,7 @@ func (s *sender) retryAfterOutage(e *Event, f *Failure) time.Time {
 }
 
 // decideOutcome chooses between FAILED and DEAD, and whether the failure uses an attempt.
-func (s *sender) decideOutcome(out *Outcome, e *Event, f *Failure, topic string) {
+func (s *sender) decideOutcome(out *Outcome, e *tracked, f *Failure, topic string) {
 	out.LastError = f.Error()
 	if f.Class != ClassRetriable && f.Class != ClassPermanent {
 		// An event without a key cannot wait in the gate, so the table schedules its retry.

@@ -43,7 +43,7 @@ func newSpread(o Options, g *gate.Gate, queued func() int) *spread {
 }
 
 // flow returns the event's flow. Without lanes, it was chosen when the event was read.
-func (s *spread) flow(e *Event) int32 {
+func (s *spread) flow(e *tracked) int32 {
 	if len(s.flowOf) == 0 {
 		return e.order.Lane % s.flows
 	}

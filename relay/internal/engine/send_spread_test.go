@@ -25,10 +25,10 @@ func newSpreading() *spreading {
 }
 
 // read is what a read does that found an event of the lane, or nothing.
-func (s *spreading) read(more bool, lanes ...int32) (evs []*Event) {
+func (s *spreading) read(more bool, lanes ...int32) (evs []*tracked) {
 	s.assign(more, len(lanes), time.Now())
 	for _, lane := range lanes {
-		evs = append(evs, &Event{order: gate.Event{Row: gate.RowID(strconv.Itoa(int(lane))), Lane: lane}})
+		evs = append(evs, &tracked{Event: &Event{}, order: gate.Event{Row: gate.RowID(strconv.Itoa(int(lane))), Lane: lane}})
 		s.gate.Admit([]*gate.Event{&evs[len(evs)-1].order})
 	}
 	return evs
@@ -94,7 +94,7 @@ func TestSpread_WithoutLanes(t *testing.T) {
 	require.Equal(t, []int32{0, 1, 0}, still.flowOf)
 	single := newSpread(Options{Flows: make([]Sink, 2), SpreadFrom: 10}, gate.NewGate(gate.Options{Lanes: 0}), func() int { return 0 })
 	single.assign(true, 0, time.Now())
-	require.EqualValues(t, 1, single.flow(&Event{order: gate.Event{Lane: 1}}))
+	require.EqualValues(t, 1, single.flow(&tracked{Event: &Event{}, order: gate.Event{Lane: 1}}))
 }
 
 func TestSpread_AllFlowsAfterALargeRead(t *testing.T) {
