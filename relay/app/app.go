@@ -10,7 +10,6 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/devlink"
-	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/observe/api"
@@ -21,6 +20,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/consumerwatch"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -47,7 +47,7 @@ type app struct {
 	cfg        *store.Target
 	withLanes  *store.Target   // It is cfg with the lane count of the control topic.
 	kafka      *cluster.Access // It is cfg.Cluster for the connections that publish, which share what they measure.
-	encoder    relay.Encoder   // It is loaded once, so that a reconnect cannot pick up half-edited files.
+	encoder    record.Encoder  // It is loaded once, so that a reconnect cannot pick up half-edited files.
 	tracer     *tracing.Tracer // It is nil when tracing is off.
 	log        *slog.Logger
 	processLog *slog.Logger // It is for what several outboxes may share.
@@ -80,7 +80,7 @@ type app struct {
 
 // Run relays until ctx ends, then drains and returns nil. With UntilDrained it also returns nil once
 // nothing is due. It waits for a database or a Kafka that does not answer; what waiting cannot cure is
-// returned, as a *relay.SetupError where an operator must act.
+// returned, as a *event.SetupError where an operator must act.
 //
 // Run is for a process that only relays: it tunes the garbage collector. Inside a service, use [Embed].
 func Run(ctx context.Context, o Options) error {

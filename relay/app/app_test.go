@@ -27,7 +27,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/leak"
 	"github.com/postrider/postrider/schema"
 )
@@ -361,15 +361,15 @@ func TestRun_WhatWaitingCannotCure(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, other.Close()) })
 	for name, c := range map[string]struct {
 		key, value string
-		kind       relay.SetupKind
+		kind       event.SetupKind
 		says       string
 	}{
-		"no file":        {"database.url", "sqlite:" + filepath.Join(t.TempDir(), "none.db"), relay.SetupNotFound, "none.db"},
-		"no table":       {"outbox.table", "nothing", relay.SetupNotFound, "nothing"},
-		"no column":      {"outbox.columns.payload", "body", relay.SetupUsage, "body"},
-		"Kafka property": {"kafka.lingerms", "7", relay.SetupUsage, "linger.ms"},
-		"not a Kafka":    {"kafka.bootstrap.servers", talker(t, "HTTP/1.1 400 Bad Request\r\n\r\n"), relay.SetupUsage, "bootstrap.servers"},
-		"address in use": {"http.listen", other.Addr().String(), relay.SetupConflict, "http.listen"},
+		"no file":        {"database.url", "sqlite:" + filepath.Join(t.TempDir(), "none.db"), event.SetupNotFound, "none.db"},
+		"no table":       {"outbox.table", "nothing", event.SetupNotFound, "nothing"},
+		"no column":      {"outbox.columns.payload", "body", event.SetupUsage, "body"},
+		"Kafka property": {"kafka.lingerms", "7", event.SetupUsage, "linger.ms"},
+		"not a Kafka":    {"kafka.bootstrap.servers", talker(t, "HTTP/1.1 400 Bad Request\r\n\r\n"), event.SetupUsage, "bootstrap.servers"},
+		"address in use": {"http.listen", other.Addr().String(), event.SetupConflict, "http.listen"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -378,7 +378,7 @@ func TestRun_WhatWaitingCannotCure(t *testing.T) {
 			good, had := r.cfg[c.key]
 			r.cfg[c.key] = c.value
 			err := r.run()
-			setup := relay.AsSetup(err)
+			setup := event.AsSetup(err)
 			require.NotNil(t, setup, "%v", err)
 			require.Equal(t, c.kind, setup.Kind, "%v", err)
 			require.Contains(t, err.Error(), c.says)
@@ -561,9 +561,9 @@ func TestRun_TwoWithOneInstance(t *testing.T) {
 	newer.cfg = maps.Clone(older.cfg)
 	end := newer.start()
 	err := <-done
-	setup := relay.AsSetup(err)
+	setup := event.AsSetup(err)
 	require.NotNil(t, setup, "%v", err)
-	require.Equal(t, relay.SetupConflict, setup.Kind)
+	require.Equal(t, event.SetupConflict, setup.Kind)
 	require.Contains(t, err.Error(), "kafka.group.instance.id till: another relay joined with the same id")
 	older.write(1)
 	older.until("the newer's work", func() bool { return older.count("SENT") == 2 })

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/observe/hooks"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
@@ -54,8 +55,8 @@ func (a *app) tableTasks(ctx context.Context, table *openTable) []task.Task {
 type assembly struct {
 	*cluster.Publisher
 	site    *lineage.Site
-	options relay.Options
-	engine  *relay.Relay
+	options engine.Options
+	engine  *engine.Relay
 	reader  *logonly.Reader // It is nil in the marking modes.
 
 	tasks      []task.Task  // They are canceled when shutdown begins.
@@ -83,7 +84,7 @@ func (a *app) assembleMarking(ctx context.Context, table *openTable) (*assembly,
 	for _, flow := range parts.Flows {
 		o.Flows = append(o.Flows, backlogSink{a.tracer.Sink(flow), a.backlogBatch(ctx)})
 	}
-	parts.engine = relay.New(o)
+	parts.engine = engine.New(o)
 	parts.tasks = append(parts.tasks, a.wake.forward(parts.engine.Wake, parts.engine.Status), a.tail(table, parts.engine))
 	if probed {
 		parts.tasks = append(parts.tasks, a.probeTable(table.Queue(), parts.engine))
@@ -105,8 +106,8 @@ func (a *app) assembleLogOnly(ctx context.Context, table *openTable) (*assembly,
 		Router: o.Router, Encode: o.Encode, Batch: a.backlogBatch(ctx), BatchBytes: o.BatchBytes, BatchInterval: o.BatchInterval,
 		Hooks: a.observers(table), Logger: o.Logger, Attempts: &a.logAttempts, OnParked: func() { parts.engine.Wake() },
 	})
-	o.Lanes, o.Flows = table.reader, []relay.Sink{a.tracer.Sink(flow)}
-	parts.engine, parts.reader = relay.New(o), table.reader
+	o.Lanes, o.Flows = table.reader, []event.Sink{a.tracer.Sink(flow)}
+	parts.engine, parts.reader = engine.New(o), table.reader
 	parts.tasks = append(parts.tasks, a.wake.forward(parts.engine.Wake, parts.engine.Status))
 	return parts, nil
 }
@@ -155,7 +156,7 @@ func (a *app) assembleShared(ctx context.Context, table *openTable, changeLog *s
 }
 
 // observers returns all that hears what becomes of events.
-func (a *app) observers(table *openTable, more ...hooks.Observer) relay.Hooks {
+func (a *app) observers(table *openTable, more ...hooks.Observer) event.Hooks {
 	set := hooks.Set{Hooks: a.metrics, Observers: append(more, a.failures, a.traffic, a.headers), OnLanes: []func(int){table.lanes.set}}
 	if a.dev != nil {
 		set.Observers, set.OnLanes = append(set.Observers, a.dev.Events), append(set.OnLanes, a.dev.Lanes)
@@ -163,9 +164,9 @@ func (a *app) observers(table *openTable, more ...hooks.Observer) relay.Hooks {
 	return set
 }
 
-func (a *app) engineOptions() relay.Options {
+func (a *app) engineOptions() engine.Options {
 	c := a.cfg
-	return relay.Options{
+	return engine.Options{
 		Name: c.Relay.Name, Claim: c.Relay.Claim,
 		Router:          c.Router(),
 		Retry:           c.Backoff(),
@@ -179,13 +180,13 @@ func (a *app) engineOptions() relay.Options {
 		ClaimTimeout:    c.Relay.ClaimTimeout,
 		DrainTimeout:    c.Relay.ShutdownTimeout,
 		UntilDrained:    a.o.UntilDrained,
-		SpreadFrom:      relay.SpreadFrom,
+		SpreadFrom:      engine.SpreadFrom,
 		Logger:          a.log,
 	}
 }
 
 // status adds to the engine's own what only the other parts know, such as a connection that fails before any record does.
-func (parts *assembly) status() relay.Status {
+func (parts *assembly) status() event.Status {
 	s := parts.engine.Status()
 	if parts.reader != nil {
 		parts.reader.AddStatus(&s)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -48,11 +48,11 @@ func (a *app) awaitStep(ctx context.Context, what condition.Server, pending stri
 			}
 			return nil
 		}
-		setup := relay.AsSetup(err)
+		setup := event.AsSetup(err)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if setup == nil || !a.waitsOut(err) && setup.Kind != relay.SetupUnreachable {
+		if setup == nil || !a.waitsOut(err) && setup.Kind != event.SetupUnreachable {
 			return err
 		}
 		if line := setup.Error(); line != said {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
@@ -25,9 +25,9 @@ func (a *app) backlogBatch(ctx context.Context) int {
 
 // backlogSink passes that limit to the engine.
 type backlogSink struct {
-	relay.Sink
+	event.Sink
 	events int
 }
 
 func (s backlogSink) BacklogBatch() int  { return s.events }
-func (s backlogSink) Unwrap() relay.Sink { return s.Sink }
+func (s backlogSink) Unwrap() event.Sink { return s.Sink }

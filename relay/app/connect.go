@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/lanes"
@@ -33,7 +33,7 @@ func (a *app) newPublisher(ctx context.Context, site *lineage.Site, flows int) (
 		Logger: a.log, CreateTopics: a.cfg.TopicCreation(), Partitioner: partitioner.Name(a.cfg.Record.Partitioner), OnThrottle: a.metrics.Throttled,
 		UnknownTopicGrace: cmp.Or(a.cfg.Relay.UnknownTopicGrace, -1), // The connection would take 0 for its default.
 	}
-	if a.cfg.Relay.Claim != relay.ClaimLanes {
+	if a.cfg.Relay.Claim != event.ClaimLanes {
 		return a.kafka.Publisher(ctx, o, nil, flows)
 	}
 	group := store.MemberOptions(a.withLanes, site)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -21,12 +21,12 @@ func (a *app) drainedReason(ctx context.Context) string {
 		return "nothing is due for this relay"
 	}
 	var left []string
-	add := func(what string, n relay.Count) {
+	add := func(what string, n event.Count) {
 		if n.Value > 0 {
 			left = append(left, what+" remain: "+countText(n))
 		}
 	}
-	add("rows with an unknown status", relay.Count{Value: a.unknownStatus.Load(), Exact: true})
+	add("rows with an unknown status", event.Count{Value: a.unknownStatus.Load(), Exact: true})
 	add("dead events", counts.Dead)
 	add("failed events", counts.Failed)
 	add("scheduled events", counts.Scheduled)
@@ -41,7 +41,7 @@ func (a *app) drainedReason(ctx context.Context) string {
 	return "nothing is due, but " + strings.Join(left, "; ")
 }
 
-func countText(n relay.Count) string {
+func countText(n event.Count) string {
 	if n.Exact {
 		return fmt.Sprint(n.Value)
 	}
@@ -49,7 +49,7 @@ func countText(n relay.Count) string {
 }
 
 // finalCounts opens the store again, because the relay closes it when it stops.
-func (a *app) finalCounts(ctx context.Context) (counts relay.Counts, anyDue bool, err error) {
+func (a *app) finalCounts(ctx context.Context) (counts event.Counts, anyDue bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	outbox, err := store.Open(ctx, a.cfg, store.Repair)
@@ -65,8 +65,8 @@ func (a *app) finalCounts(ctx context.Context) (counts relay.Counts, anyDue bool
 }
 
 // leftToOthers describes the work in the lanes of other relays, or returns "".
-func (a *app) leftToOthers(ctx context.Context, counts relay.Counts, anyDue bool) string {
-	if a.cfg.Relay.Claim != relay.ClaimLanes || !anyDue && !a.cfg.LogOnly() {
+func (a *app) leftToOthers(ctx context.Context, counts event.Counts, anyDue bool) string {
+	if a.cfg.Relay.Claim != event.ClaimLanes || !anyDue && !a.cfg.LogOnly() {
 		return ""
 	}
 	var owners []string
@@ -84,7 +84,7 @@ func (a *app) leftToOthers(ctx context.Context, counts relay.Counts, anyDue bool
 	names := strings.Join(owners, ", ")
 	var left []string
 	if anyDue {
-		unsent := relay.Count{Value: counts.New.Value + counts.Failed.Value, Exact: counts.New.Exact && counts.Failed.Exact}
+		unsent := event.Count{Value: counts.New.Value + counts.Failed.Value, Exact: counts.New.Exact && counts.Failed.Exact}
 		left = append(left, fmt.Sprintf("events remain with other relays (%s): %s", names, countText(unsent)))
 	}
 	if a.cfg.LogOnly() {

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
@@ -155,7 +155,7 @@ func (e *Embedded) WakeOutbox(name string) {
 }
 
 func registrationError(outbox string, err error) error {
-	e := &relay.SetupError{Kind: relay.SetupConflict, Thing: fmt.Sprintf("metrics of outbox %q", outbox), Reason: err.Error(), Err: err,
+	e := &event.SetupError{Kind: event.SetupConflict, Thing: fmt.Sprintf("metrics of outbox %q", outbox), Reason: err.Error(), Err: err,
 		Fix: "use another registry, or rename the relay's metrics with prometheus.WrapRegistererWithPrefix"}
 	if errors.As(err, new(prometheus.AlreadyRegisteredError)) {
 		e.Reason = "already registered by a running relay"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -74,7 +74,7 @@ func completeError(in advice.Invocation, err error) error {
 	if completed.text == err.Error() {
 		return err
 	}
-	if setup := relay.AsSetup(err); setup != nil {
+	if setup := event.AsSetup(err); setup != nil {
 		adapted := *setup // Some errors are shared between outboxes.
 		adapted.Reason, adapted.Fix = in.Complete(setup.Reason), complete(setup.Fix)
 		if setup.Error() == err.Error() {

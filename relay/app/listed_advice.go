@@ -3,7 +3,7 @@ package app
 import (
 	"errors"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -14,7 +14,7 @@ const fixTenantGone = "if the tenant was renamed, it is discovered under its new
 
 // withListedAdvice adapts an error's remedies to an outbox of a list.
 func (o *supervised) withListedAdvice(err error) error {
-	setup := relay.AsSetup(err)
+	setup := event.AsSetup(err)
 	if setup == nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -46,7 +46,7 @@ func TestAwait_NoLineAfterTheAnswer(t *testing.T) {
 		{slowAnswer - 1, nil, nil},
 		{slowAnswer + 1, nil, []string{"waiting for the database", "connected to the database"}},
 		{slowAnswer + 1, errors.New("no such table"), []string{"waiting for the database"}},
-		{1, &relay.SetupError{Kind: relay.SetupUnreachable}, []string{"waiting for the database", "connected to the database"}},
+		{1, &event.SetupError{Kind: event.SetupUnreachable}, []string{"waiting for the database", "connected to the database"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log relaytest.SlowLog
@@ -56,7 +56,7 @@ func TestAwait_NoLineAfterTheAnswer(t *testing.T) {
 			err := a.await(t.Context(), condition.Database, func(context.Context) error {
 				time.Sleep(c.took)
 				err := first
-				if relay.AsSetup(err) != nil {
+				if event.AsSetup(err) != nil {
 					first = nil
 				}
 				return err

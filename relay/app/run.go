@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/observe/tracing"
 	"github.com/postrider/postrider/relay/internal/ops/startup"
@@ -28,7 +29,7 @@ import (
 
 // work relays until ctx ends, the outbox is drained, or an operator must act.
 func (a *app) work(ctx context.Context) error {
-	if a.cfg.Relay.Claim == relay.ClaimRows {
+	if a.cfg.Relay.Claim == event.ClaimRows {
 		a.log.Info("relay.claim is rows: per-key order is not guaranteed with several relays or after a crash; use lanes or single to preserve it")
 	}
 	a.tracer = tracing.Start(ctx, tracing.Options{
@@ -63,11 +64,11 @@ func (a *app) loop(ctx context.Context) error {
 		if time.Since(began) > task.LongestWait {
 			wait, said = task.FirstWait, ""
 		}
-		setup := relay.AsSetup(err)
+		setup := event.AsSetup(err)
 		switch {
 		case ctx.Err() != nil && a.o.UntilDrained:
 			return cmp.Or(a.failures.Explain(ctx, ""), fmt.Errorf("stopped before the outbox was drained: %w", context.Cause(ctx)))
-		case err == nil, ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, relay.ErrOwnershipLost)):
+		case err == nil, ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, engine.ErrOwnershipLost)):
 			return nil
 		case errors.Is(err, errLanesAdopted):
 			continue
@@ -76,9 +77,9 @@ func (a *app) loop(ctx context.Context) error {
 				said = err.Error()
 				a.waits(refuser(err), err)
 			}
-		case setup != nil && setup.Kind != relay.SetupUnreachable:
+		case setup != nil && setup.Kind != event.SetupUnreachable:
 			return err
-		case errors.Is(err, relay.ErrOwnershipLost):
+		case errors.Is(err, engine.ErrOwnershipLost):
 			a.log.Warn("outbox table lock lost (the database session ended or the table was replaced); restarting the relay")
 			wait = task.FirstWait
 		default:

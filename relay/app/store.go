@@ -5,15 +5,15 @@ import (
 	"database/sql"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // Store is what every database package offers: the poller's half, the operator's half, and what it
 // noticed while it looked at the table.
 type Store interface {
-	relay.Store
-	relay.Admin
+	event.Store
+	event.Admin
 	// Notices are facts about the table worth a line at start, such as a column type that rewrites
 	// payloads.
 	Notices() []string
@@ -22,7 +22,7 @@ type Store interface {
 }
 
 // OpenStore opens the configured table once and checks it. A server that does not answer is a
-// *relay.SetupError of kind SetupUnreachable; OpenStore does not wait for it.
+// *event.SetupError of kind SetupUnreachable; OpenStore does not wait for it.
 // With relay.after_send: leave it opens the table of parked events instead, and creates it if necessary.
 func OpenStore(ctx context.Context, cfg *config.Config) (Store, error) {
 	return queueOf(store.Open(ctx, store.NewTarget(cfg), store.Repair))

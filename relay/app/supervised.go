@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -127,8 +127,8 @@ func (o *supervised) tableIsGone() bool {
 	if o.table.Load() != nil {
 		return o.condition.Get().Engine.DatabaseTrouble != ""
 	}
-	setup := relay.AsSetup(o.failure())
-	return setup != nil && setup.Kind == relay.SetupNotFound
+	setup := event.AsSetup(o.failure())
+	return setup != nil && setup.Kind == event.SetupNotFound
 }
 
 func (o *supervised) stop() {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/observe/endpoints"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -87,7 +87,7 @@ func (o *supervised) summarize(ctx context.Context) ops.Summary {
 	st := now.Status()
 	symptoms := ops.Symptoms{Down: st.DatabaseTrouble, Stalled: st.Stalled, Trouble: cmp.Or(st.KafkaTrouble, st.SourceTrouble, st.UnmarkedDetail, now.In(condition.Waiting)),
 		UnknownRows: o.unknownStatus.Load(), Consumers: o.consumers.Problem()}
-	var counts relay.Counts
+	var counts event.Counts
 	if table := o.table.Load(); table == nil || now.Phase == condition.Failed {
 		symptoms.Down = now.String()
 	} else if symptoms.Down == "" {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/cdc/tail"
@@ -19,7 +20,7 @@ import (
 
 // tail returns a task that wakes r from the change log, and with lanes only while the relay has some: each stream makes the
 // database decode the log again. A run that ends when it is drained never idles, so it needs no stream.
-func (a *app) tail(table *openTable, r *relay.Relay) task.Task {
+func (a *app) tail(table *openTable, r *engine.Relay) task.Task {
 	follow := func(ctx context.Context) {
 		if a.cfg.Relay.Source != config.SourceTail || a.o.UntilDrained {
 			return
@@ -30,7 +31,7 @@ func (a *app) tail(table *openTable, r *relay.Relay) task.Task {
 		f := &tail.Follower{Watch: a.watchCommits, Counts: table.Queue().Counts, Poller: r, Wake: commits.signal, Report: a.reportTailing, Logger: a.log}
 		f.Run(ctx)
 	}
-	if a.cfg.Relay.Claim != relay.ClaimLanes {
+	if a.cfg.Relay.Claim != event.ClaimLanes {
 		return follow
 	}
 	return func(ctx context.Context) {
@@ -52,7 +53,7 @@ func (a *app) probes(ctx context.Context, queue store.Queue) bool {
 }
 
 // probeTable lets one query for all outboxes of the database wake r, so that an idle table is rarely polled.
-func (a *app) probeTable(queue store.Queue, r *relay.Relay) task.Task {
+func (a *app) probeTable(queue store.Queue, r *engine.Relay) task.Task {
 	table := queue.SQL()
 	probed := tail.Table{Database: dburl.Scope(a.cfg.StoreURL()), Query: table.Query,
 		HighestID: fmt.Sprintf("SELECT %[1]s FROM %[2]s ORDER BY %[1]s DESC LIMIT 1", cmp.Or(table.ID, table.Row), table.Table)}
@@ -66,7 +67,7 @@ func (a *app) probeTable(queue store.Queue, r *relay.Relay) task.Task {
 
 // probedPoller tells the outbox's other checks when it is idle.
 type probedPoller struct {
-	*relay.Relay
+	*engine.Relay
 	a *app
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -15,13 +15,13 @@ const (
 	failingWakeInterval = time.Second
 )
 
-// wakeups coalesces commit notifications in a buffer of one. It outlives the relay.Relay, which is replaced on reconnect.
+// wakeups coalesces commit notifications in a buffer of one. It outlives the engine.Relay, which is replaced on reconnect.
 type wakeups chan struct{}
 
 func (w wakeups) signal() { task.Signal(w) }
 
 // forward returns a task that calls wake after each signal.
-func (w wakeups) forward(wake func(), status func() relay.Status) task.Task {
+func (w wakeups) forward(wake func(), status func() event.Status) task.Task {
 	return func(ctx context.Context) {
 		for ctx.Err() == nil {
 			select {

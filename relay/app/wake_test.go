@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -17,7 +17,7 @@ func TestWakeups_AreCoalescedButNotLost(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var calls atomic.Int32
 			w := make(wakeups, 1)
-			defer task.Background(t.Context(), w.forward(func() { calls.Add(1) }, func() relay.Status { return relay.Status{DatabaseTrouble: failure} }))()
+			defer task.Background(t.Context(), w.forward(func() { calls.Add(1) }, func() event.Status { return event.Status{DatabaseTrouble: failure} }))()
 			for range 100 {
 				w.signal()
 				synctest.Wait()

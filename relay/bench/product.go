@@ -7,7 +7,7 @@ import (
 
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // single is a delivery of -delivery beside those of the configuration: claim: single, at least once.
@@ -24,9 +24,9 @@ func productConfig(b *bed, s settings) *config.Config {
 	switch s.delivery {
 	case "":
 	case single:
-		c.Relay.Claim, c.Relay.Delivery = relay.ClaimSingle, config.AtLeastOnce
+		c.Relay.Claim, c.Relay.Delivery = event.ClaimSingle, config.AtLeastOnce
 	default:
-		c.Relay.Claim, c.Relay.Delivery = relay.ClaimLanes, s.delivery
+		c.Relay.Claim, c.Relay.Delivery = event.ClaimLanes, s.delivery
 	}
 	return &c
 }

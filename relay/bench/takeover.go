@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // ending is a way in which one of two relays ends.
@@ -89,7 +89,7 @@ func (p *probe) missing(ctx context.Context, b *bed, hit time.Time) error {
 			return err
 		}
 		all = append(all, fmt.Errorf("event %s, key %s, lane %d, committed %s after the end: %s, partition %s, offset %s", id, e.key,
-			relay.LaneOf(e.key, 16), e.committed.Sub(hit), status.String, topic.String, offset.String))
+			event.LaneOf(e.key, 16), e.committed.Sub(hit), status.String, topic.String, offset.String))
 	}
 	return errors.Join(all...)
 }
@@ -105,7 +105,7 @@ func (e ending) print(p *probe, hit time.Time, owners map[int32]string, ended st
 	again := map[int32]time.Time{} // by lane, when it delivered again
 	var others time.Duration
 	for _, ev := range p.events {
-		lane := relay.LaneOf(ev.key, int32(len(owners)))
+		lane := event.LaneOf(ev.key, int32(len(owners)))
 		switch {
 		case ev.committed.Before(hit):
 		case owners[lane] != ended:

@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/config/infer"
 	"github.com/postrider/postrider/relay/internal/config/starter"
 	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -246,11 +246,11 @@ func writeNew(name, text string) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	switch {
 	case errors.Is(err, os.ErrExist):
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: name, Reason: "already exists", Fix: "choose another name"}
+		return &event.SetupError{Kind: event.SetupConflict, Thing: name, Reason: "already exists", Fix: "choose another name"}
 	case errors.Is(err, os.ErrPermission):
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: name, Reason: "permission denied", Fix: "choose another path"}
+		return &event.SetupError{Kind: event.SetupPermission, Thing: name, Reason: "permission denied", Fix: "choose another path"}
 	case errors.Is(err, os.ErrNotExist):
-		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: name, Reason: "its directory does not exist", Fix: "create it, or choose another path"}
+		return &event.SetupError{Kind: event.SetupNotFound, Thing: name, Reason: "its directory does not exist", Fix: "create it, or choose another path"}
 	case err != nil:
 		return fmt.Errorf("write %s: %w", name, err)
 	}

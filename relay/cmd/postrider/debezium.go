@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay/internal/config/debezium"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func connectConfigCommand(c *cli) *cobra.Command {
@@ -88,12 +88,12 @@ func (c *cli) readConnectFile(kind, name, fix string, read func(io.Reader) error
 	if err == nil {
 		return nil
 	}
-	e := &relay.SetupError{Kind: relay.SetupUsage, Thing: kind + " " + name, Reason: err.Error(), Fix: fix}
+	e := &event.SetupError{Kind: event.SetupUsage, Thing: kind + " " + name, Reason: err.Error(), Fix: fix}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		e.Kind, e.Reason = relay.SetupNotFound, "does not exist"
+		e.Kind, e.Reason = event.SetupNotFound, "does not exist"
 	case errors.Is(err, os.ErrPermission):
-		e.Kind, e.Reason, e.Fix = relay.SetupPermission, "permission denied", "grant this user read access"
+		e.Kind, e.Reason, e.Fix = event.SetupPermission, "permission denied", "grant this user read access"
 	}
 	return e
 }

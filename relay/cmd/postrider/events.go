@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -33,7 +33,7 @@ func eventsCommand(c *cli) *cobra.Command {
 // eventFlags are the filters that the verbs share.
 type eventFlags struct {
 	status []string
-	filter relay.Filter
+	filter event.Filter
 	after  string
 }
 
@@ -50,11 +50,11 @@ func (f *eventFlags) register(cmd *cobra.Command, limit int) {
 }
 
 // read checks the flags; ids are the command's arguments.
-func (f *eventFlags) read(ids []string) (relay.Filter, error) {
+func (f *eventFlags) read(ids []string) (event.Filter, error) {
 	out := f.filter
-	out.EventIDs, out.After = ids, relay.RowID(f.after)
+	out.EventIDs, out.After = ids, event.RowID(f.after)
 	for _, word := range f.status {
-		state := relay.State(strings.ToUpper(strings.TrimSpace(word)))
+		state := event.State(strings.ToUpper(strings.TrimSpace(word)))
 		if !slices.Contains(ops.FilterStates, state) {
 			return out, &usageError{thing: "--status " + word, reason: "unknown state", next: "use " + ops.FilterStateNames}
 		}
@@ -75,9 +75,9 @@ func (f *eventFlags) selective(ids []string) bool {
 }
 
 // slowFilter turns a statement timeout into an error that names the index for the filter.
-func slowFilter(ctx context.Context, err error, store store.Outbox, filter relay.Filter) error {
-	slow := relay.AsSetup(tooSlow(err))
-	if slow == nil || relay.AsSetup(err) != nil || ctx.Err() != nil {
+func slowFilter(ctx context.Context, err error, store store.Outbox, filter event.Filter) error {
+	slow := event.AsSetup(tooSlow(err))
+	if slow == nil || event.AsSetup(err) != nil || ctx.Err() != nil {
 		return err
 	}
 	slow.Fix = strings.TrimSpace(slow.Fix + "\n" + store.Queue().SQL().FilterAdvice(filter))
@@ -86,7 +86,7 @@ func slowFilter(ctx context.Context, err error, store store.Outbox, filter relay
 }
 
 // explainTopicFilter follows an empty result.
-func (c *cli) explainTopicFilter(f relay.Filter) {
+func (c *cli) explainTopicFilter(f event.Filter) {
 	if f.Topic != "" {
 		c.talk("--topic matches only the topic column, not a topic from a route or the default\n  for those, use --aggregate-type or --type, or --error %s",
 			shellquote.Word("topic "+printable(f.Topic)+":"))
@@ -125,7 +125,7 @@ func eventsListCommand(c *cli) *cobra.Command {
 }
 
 // findOutboxRows completes outbox_id for JSON output. A slow outbox table must not keep parked events from being listed.
-func (c *cli) findOutboxRows(ctx context.Context, box store.Outbox, rows []relay.EventRow) {
+func (c *cli) findOutboxRows(ctx context.Context, box store.Outbox, rows []event.EventRow) {
 	if format, _ := c.outputFormat("table", "json"); format != "json" {
 		return
 	}
@@ -136,7 +136,7 @@ func (c *cli) findOutboxRows(ctx context.Context, box store.Outbox, rows []relay
 	}
 }
 
-func (c *cli) printEvents(rows []relay.EventRow, limit int) error {
+func (c *cli) printEvents(rows []event.EventRow, limit int) error {
 	docs := make([]ops.Event, len(rows))
 	for i := range rows {
 		docs[i] = ops.EventOf(&rows[i])
@@ -153,16 +153,16 @@ func (c *cli) printEvents(rows []relay.EventRow, limit int) error {
 	return err
 }
 
-func receipt(r *relay.Receipt) string {
+func receipt(r *event.Receipt) string {
 	return fmt.Sprintf("%s[%d]@%d", r.Topic, r.Partition, r.Offset)
 }
 
 // whereOrError leaves out the remedies, and at a terminal also cuts a long cause.
-func (c *cli) whereOrError(r *relay.EventRow) string {
+func (c *cli) whereOrError(r *event.EventRow) string {
 	if (ops.Scheduled(r) || r.BlocksKey) && r.LastError == "" {
 		return "due " + short(r.NextRetryAt)
 	}
-	if r.Receipt != nil && (r.State == relay.StateSent || r.LastError == "") { // a replay can fail
+	if r.Receipt != nil && (r.State == event.StateSent || r.LastError == "") { // a replay can fail
 		return receipt(r.Receipt)
 	}
 	cause, _ := advice.SplitStored(r.LastError)
@@ -248,7 +248,7 @@ func (c *cli) showEvent(ctx context.Context, cfg *store.Target, store store.Outb
 	if err != nil {
 		return err
 	}
-	rows := []relay.EventRow{row}
+	rows := []event.EventRow{row}
 	c.findOutboxRows(ctx, store, rows)
 	doc := struct {
 		ops.Event

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -29,7 +29,7 @@ func eventsRetryCommand(c *cli) *cobra.Command {
 }
 
 func eventsDiscardCommand(c *cli) *cobra.Command {
-	discard := func(ctx context.Context, store store.Outbox, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
+	discard := func(ctx context.Context, store store.Outbox, f event.Filter, o ops.RepairOptions) (ops.Repair, error) {
 		return ops.Discard(ctx, store, f, o.Audit.Reason, o)
 	}
 	cmd := c.repairCommand(repairVerb{outcome: "discarded", run: discard}, &cobra.Command{
@@ -55,7 +55,7 @@ func eventsDiscardCommand(c *cli) *cobra.Command {
 // repairVerb is what differs between retry, discard and replay.
 type repairVerb struct {
 	outcome string // for the result line
-	run     func(context.Context, store.Outbox, relay.Filter, ops.RepairOptions) (ops.Repair, error)
+	run     func(context.Context, store.Outbox, event.Filter, ops.RepairOptions) (ops.Repair, error)
 
 	// Optional.
 	limit     int    // default of --limit

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention/capacity"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -17,9 +17,9 @@ import (
 func eventsReplayCommand(c *cli) *cobra.Command {
 	var options ops.ReplayOptions
 	var rate, after string
-	replay := func(ctx context.Context, store store.Outbox, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
+	replay := func(ctx context.Context, store store.Outbox, f event.Filter, o ops.RepairOptions) (ops.Repair, error) {
 		o.Progress, o.NeedsAge = c.replayProgress(), !options.NoHeader
-		f.After, options.RepairOptions = relay.RowID(after), o
+		f.After, options.RepairOptions = event.RowID(after), o
 		return ops.Replay(ctx, store, f, options)
 	}
 	cmd := c.repairCommand(repairVerb{outcome: "queued for replay", run: replay, limit: math.MaxInt, example: "--since 1h"}, &cobra.Command{

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -18,7 +18,7 @@ func TestSlowFilterNamesItsIndex(t *testing.T) {
 	require.Equal(t, exitDone, code, errOut)
 	c := &cli{config: configFlags{databaseURL: url}}
 	err := c.lookStore(t.Context(), func(_ *store.Target, store store.Outbox) error {
-		return slowFilter(t.Context(), context.DeadlineExceeded, store, relay.Filter{Type: "OrderCreated"})
+		return slowFilter(t.Context(), context.DeadlineExceeded, store, event.Filter{Type: "OrderCreated"})
 	})
 	require.Regexp(t, `(?s)query timed out.*CREATE INDEX .*event_type`, err.Error())
 }

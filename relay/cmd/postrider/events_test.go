@@ -23,7 +23,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
@@ -241,7 +241,7 @@ func TestDiscard_ChangesOnlyConfirmedEvents(t *testing.T) {
 	d.kill(t)
 	c := &cli{config: configFlags{databaseURL: d.url}, errOut: io.Discard}
 	require.NoError(t, c.onStore(t.Context(), store.Repair, func(_ *store.Target, store store.Outbox) error {
-		res, err := ops.Discard(t.Context(), store, relay.Filter{}, "a test", ops.RepairOptions{Confirm: func(n int, _ bool) error {
+		res, err := ops.Discard(t.Context(), store, event.Filter{}, "a test", ops.RepairOptions{Confirm: func(n int, _ bool) error {
 			require.Equal(t, 1, n)
 			d.write(t, order(2, "orders"))
 			d.kill(t)

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -22,12 +22,12 @@ import (
 const (
 	exitDone        = 0
 	exitFailed      = 1
-	exitUsage       = int(relay.SetupUsage)
+	exitUsage       = int(event.SetupUsage)
 	exitFindings    = 3
-	exitNotFound    = int(relay.SetupNotFound)
-	exitConflict    = int(relay.SetupConflict)
-	exitUnreachable = int(relay.SetupUnreachable)
-	exitPermission  = int(relay.SetupPermission)
+	exitNotFound    = int(event.SetupNotFound)
+	exitConflict    = int(event.SetupConflict)
+	exitUnreachable = int(event.SetupUnreachable)
+	exitPermission  = int(event.SetupPermission)
 )
 
 // exitMeanings is the source of both the help text and the reference page.
@@ -122,7 +122,7 @@ func remedyLayouts(err error, in advice.Invocation) (pairs []string) {
 	switch e := err.(type) { //nolint:errorlint // visits every error of the tree itself
 	case *usageError:
 		cause, remedies = e.thing+": "+e.reason, e.next
-	case *relay.SetupError:
+	case *event.SetupError:
 		bare := *e
 		bare.Fix = ""
 		cause, remedies, wrapped = bare.Error(), e.Fix, []error{e.Err}
@@ -162,7 +162,7 @@ func exitCode(err error) int {
 	var coded *codeError
 	var usage *usageError
 	var problems config.Problems
-	setup := relay.AsSetup(err)
+	setup := event.AsSetup(err)
 	switch {
 	case errors.As(err, &coded):
 		return coded.code
@@ -184,7 +184,7 @@ var errSignal = errors.New("stopped by a signal")
 // context, a signal before what came of it.
 func because(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
-	if err == nil || cause == nil || errors.Is(err, cause) || relay.AsSetup(err) != nil {
+	if err == nil || cause == nil || errors.Is(err, cause) || event.AsSetup(err) != nil {
 		return err
 	}
 	var limit *timeoutError

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -17,7 +17,7 @@ func TestReport_PutsEachRemedyOnItsOwnLine(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	report(&out, errors.Join(
-		fmt.Errorf("open: %w", &relay.SetupError{Thing: "table t", Reason: "does not exist", Fix: "run: BEGIN; CREATE TABLE t\nor set outbox.table"}),
+		fmt.Errorf("open: %w", &event.SetupError{Thing: "table t", Reason: "does not exist", Fix: "run: BEGIN; CREATE TABLE t\nor set outbox.table"}),
 		config.Problems{{Key: "a", Reason: "unknown key", Next: "did you mean b?"}, {Key: "c", Reason: "is empty"}},
 		&usageError{thing: "--limit", reason: "is too small", next: "raise it"},
 		errors.New("plain; unchanged"),

@@ -16,7 +16,7 @@ import (
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/internal/pgerror"
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/envref"
@@ -151,7 +151,7 @@ func (p *inboxPrune) confirm(ctx context.Context, c *cli, box *inbox.Inbox, db *
 func pruneFailure(ctx context.Context, err error) error {
 	if found, ok := errors.AsType[*diagnosis.Diagnosis](err); ok && found.ID == diagnosis.TableCascade {
 		text, _ := diagnosis.Split(err)
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "inbox", Reason: text, Err: err,
+		return &event.SetupError{Kind: event.SetupConflict, Thing: "inbox", Reason: text, Err: err,
 			Fix: "to keep those rows, declare the foreign key ON DELETE SET NULL\nto delete them too, add --allow-cascade"}
 	}
 	return because(ctx, err)
@@ -160,9 +160,9 @@ func pruneFailure(ctx context.Context, err error) error {
 // unusable says what to do about the inbox's tables.
 func unusable(err error) error {
 	cause, _ := diagnosis.Split(err) // The library's advice is for Go callers.
-	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "inbox", Reason: cause, Fix: "run postrider schema apply --only inbox", Err: err}
+	e := &event.SetupError{Kind: event.SetupNotFound, Thing: "inbox", Reason: cause, Fix: "run postrider schema apply --only inbox", Err: err}
 	if strings.Contains(cause, "denied") || pgerror.Of(err).Code == "42501" { // These are the server's words, which PostgreSQL may translate.
-		e.Kind, e.Fix = relay.SetupPermission, "grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables"
+		e.Kind, e.Fix = event.SetupPermission, "grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables"
 	}
 	return e
 }
@@ -177,7 +177,7 @@ func (p *inboxPrune) compare(ctx context.Context, c *cli) error {
 		defer client.Close()
 		p.options.TopicRetention, err = consumer.TopicRetention(ctx, client, p.topics...)
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
-			return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "--topics", Reason: err.Error(), Fix: "pass the topics that the group reads", Err: err}
+			return &event.SetupError{Kind: event.SetupNotFound, Thing: "--topics", Reason: err.Error(), Fix: "pass the topics that the group reads", Err: err}
 		}
 		if err != nil {
 			return because(ctx, err)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -187,7 +187,7 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 
 func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *store.Target, g *blocked.Group, keys []blocked.Key) (err error) {
 	if len(keys) == 0 {
-		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "key " + r.key, Reason: "is not blocked by a dead or lost event of group " + r.group,
+		return &event.SetupError{Kind: event.SetupNotFound, Thing: "key " + r.key, Reason: "is not blocked by a dead or lost event of group " + r.group,
 			Fix: "see postrider inbox blocked --group GROUP\n" + blocked.OtherClients}
 	}
 	selection := blocked.Selection(r.group, keys)

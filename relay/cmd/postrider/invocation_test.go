@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -201,6 +201,6 @@ func TestUserTextInAnErrorIsNotCompleted(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	c := &cli{config: configFlags{file: "p.yaml"}}
-	report(&out, &relay.SetupError{Thing: "event postrider source drop", Reason: "not found", Fix: "see postrider events list"}, c.invocation())
+	report(&out, &event.SetupError{Thing: "event postrider source drop", Reason: "not found", Fix: "see postrider events list"}, c.invocation())
 	require.Equal(t, "postrider: event postrider source drop: not found\n  see postrider -c p.yaml events list\n", out.String())
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -106,7 +106,7 @@ func (c *cli) unknownOutbox(known []string) error {
 	if len(known) > 0 && len(known) <= 10 {
 		fix = "it has: " + strings.Join(known, ", ")
 	}
-	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "--outbox", Reason: "the configuration has no outbox of that name",
+	return &event.SetupError{Kind: event.SetupNotFound, Thing: "--outbox", Reason: "the configuration has no outbox of that name",
 		Fix: fix + "\nfor a tenant, check the discover pattern and discover.except"}
 }
 

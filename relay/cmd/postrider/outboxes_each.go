@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -101,7 +101,7 @@ func (c *cli) errorText(err error) *string {
 // completed returns an error's message with complete remedies.
 func (c *cli) completed(err error) string {
 	text := err.Error()
-	if setup := relay.AsSetup(err); setup != nil {
+	if setup := event.AsSetup(err); setup != nil {
 		completed := *setup
 		completed.Fix = c.suggest(setup.Fix)
 		text = strings.Replace(text, setup.Error(), completed.Error(), 1)

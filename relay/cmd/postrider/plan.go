@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention/capacity"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -73,7 +73,7 @@ func planCommand(c *cli) *cobra.Command {
 		in.Mapped, in.LogOnly = !cfg.Table().Own, cfg.LogOnly()
 		in.Batching = capacity.Batching{ExactlyOnce: cfg.Relay.Delivery == config.ExactlyOnce, Interval: cfg.Relay.BatchInterval,
 			Events: cfg.Relay.Batch, Bytes: float64(cfg.Relay.BatchBytes), Relays: min(cfg.Relay.MinActive, cfg.Relay.Lanes)}
-		in.Changes = capacity.Changes{Claimed: cfg.Relay.Claim == relay.ClaimRows, Marked: cfg.Relay.AfterSend == "mark",
+		in.Changes = capacity.Changes{Claimed: cfg.Relay.Claim == event.ClaimRows, Marked: cfg.Relay.AfterSend == "mark",
 			Deleted: cfg.Relay.AfterSend == "delete" || cfg.Retention.Mode != "partition"}
 		in.Retention = cmp.Or(in.Retention, cfg.Retention.Sent.Seconds(), 7*86400)
 		if in.Rate > 0 && flags.Changed("size") {

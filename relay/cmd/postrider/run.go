@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -120,6 +120,6 @@ func tooSlow(err error) error {
 	if !errors.Is(err, context.DeadlineExceeded) && db.SQLState(err) != canceled && !db.IsMySQLError(err, mysqlLimit, mariadbLimit) {
 		return err
 	}
-	return &relay.SetupError{Thing: "outbox table", Reason: "query timed out", Err: err,
+	return &event.SetupError{Thing: "outbox table", Reason: "query timed out", Err: err,
 		Fix: "check for locks on the table (ALTER TABLE, LOCK TABLE)\non a large table, select by event id or --status FAILED,DEAD, which are indexed"}
 }

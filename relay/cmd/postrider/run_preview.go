@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 )
 
@@ -27,7 +27,7 @@ func (c *cli) dryRun(ctx context.Context, o preview.Options) error {
 	}
 	r, err := preview.Run(ctx, cfg, o)
 	if err != nil {
-		if slow := relay.AsSetup(tooSlow(err)); slow != nil && relay.AsSetup(err) == nil && ctx.Err() == nil {
+		if slow := event.AsSetup(tooSlow(err)); slow != nil && event.AsSetup(err) == nil && ctx.Err() == nil {
 			slow.Fix = "check for locks on the table\non a large table, index the pending rows or prune the sent ones"
 			return slow
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/setup/sqlnotes"
 	"github.com/postrider/postrider/schema"
 )
@@ -350,27 +350,27 @@ func schemaError(err error) error {
 	var conflict *schema.ConflictError
 	var incomplete *schema.IncompleteError
 	var payload *schema.PayloadError
-	setup := func(kind relay.SetupKind, cause error) *relay.SetupError {
+	setup := func(kind event.SetupKind, cause error) *event.SetupError {
 		reason, fix, _ := strings.Cut(cause.Error(), "\n")
-		return &relay.SetupError{Kind: kind, Thing: "schema", Reason: reason, Fix: fix, Err: cause}
+		return &event.SetupError{Kind: kind, Thing: "schema", Reason: reason, Fix: fix, Err: cause}
 	}
 	switch {
-	case relay.AsSetup(err) != nil, errors.As(err, new(*usageError)):
+	case event.AsSetup(err) != nil, errors.As(err, new(*usageError)):
 		return err
 	case errors.As(err, &right):
-		denied := setup(relay.SetupPermission, right)
+		denied := setup(event.SetupPermission, right)
 		if right.User != "" { // SQLite has no users.
 			denied.Fix = "to connect as another user, add --set database.user=NAME and set POSTRIDER_DATABASE_PASSWORD"
 		}
 		return denied
 	case errors.As(err, &conflict):
-		return setup(relay.SetupConflict, conflict)
+		return setup(event.SetupConflict, conflict)
 	case errors.As(err, &incomplete):
-		return setup(relay.SetupConflict, incomplete)
+		return setup(event.SetupConflict, incomplete)
 	case errors.As(err, &payload):
-		return setup(relay.SetupConflict, payload)
+		return setup(event.SetupConflict, payload)
 	case errors.Is(err, schema.ErrNotPartitioned):
-		return setup(relay.SetupConflict, errors.Unwrap(err))
+		return setup(event.SetupConflict, errors.Unwrap(err))
 	default:
 		return fmt.Errorf("database: %s", strings.Join(strings.Fields(err.Error()), " "))
 	}

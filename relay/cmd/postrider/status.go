@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/consumerwatch"
@@ -135,8 +135,8 @@ func (c *cli) status(ctx context.Context, cfg *store.Target, store store.Outbox)
 }
 
 // claimed says whom to ask for what is on its way: the table knows it with claim: rows only.
-func claimed(mode relay.ClaimMode, relayAnswers bool) string {
-	if mode == relay.ClaimRows {
+func claimed(mode event.ClaimMode, relayAnswers bool) string {
+	if mode == event.ClaimRows {
 		return "claimed by a relay"
 	}
 	text := "not used with relay.claim=" + string(mode)

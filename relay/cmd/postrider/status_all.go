@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
@@ -96,7 +96,7 @@ func (c *cli) readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatu
 		ahead, err = ops.DatedAhead(ctx, outbox.Queue(), s.Outbox.BlockedKeys)
 	}
 	if err = tooSlow(err); err != nil {
-		return outboxStatus{Summary: ops.Summarize(cfg.Outbox.Name, relay.Counts{}, ops.Symptoms{Down: err.Error()}), err: err}
+		return outboxStatus{Summary: ops.Summarize(cfg.Outbox.Name, event.Counts{}, ops.Symptoms{Down: err.Error()}), err: err}
 	}
 	var r condition.Status
 	if len(s.Relays) > 0 {
@@ -112,7 +112,7 @@ func (c *cli) readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatu
 	}
 	n := s.Outbox
 	symptoms.UnknownRows, symptoms.DatedAhead = n.UnknownStatus.Value, ahead
-	counts := relay.Counts{New: n.New, Failed: n.Failed, Dead: n.Dead, OldestPendingAge: seconds64(n.OldestPendingAge)}
+	counts := event.Counts{New: n.New, Failed: n.Failed, Dead: n.Dead, OldestPendingAge: seconds64(n.OldestPendingAge)}
 	if symptoms.Down != "" {
 		err = errors.New(symptoms.Down)
 	}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -100,12 +100,12 @@ func TestStatus_Lanes(t *testing.T) {
 	doc = ops.Status{}
 	require.NoError(t, json.Unmarshal([]byte(out), &doc), errOut)
 	for key, n := range map[string]int64{"ORD-0": 3, "ORD-1": 2} {
-		l := doc.Lanes[relay.LaneOf(key, 4)]
-		require.Equal(t, &relay.Count{Value: n, Exact: true}, l.Waiting, "%s waits in lane %d", key, l.Lane)
+		l := doc.Lanes[event.LaneOf(key, 4)]
+		require.Equal(t, &event.Count{Value: n, Exact: true}, l.Waiting, "%s waits in lane %d", key, l.Lane)
 		require.Less(t, l.OldestWaitingAge, 60.0)
 	}
 	_, out, _ = d.do(t, append([]string{"status"}, lanes...)...)
-	require.Regexp(t, `(?m)^lane `+fmt.Sprint(relay.LaneOf("ORD-0", 4))+` +unassigned +3 waiting \(oldest \S+\), `, out)
+	require.Regexp(t, `(?m)^lane `+fmt.Sprint(event.LaneOf("ORD-0", 4))+` +unassigned +3 waiting \(oldest \S+\), `, out)
 }
 
 func TestStatus_HintsNameNoOutboxWithoutAList(t *testing.T) {

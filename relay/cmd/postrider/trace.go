@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
@@ -99,7 +99,7 @@ func (c *cli) openInbox(ctx context.Context, text string) (group string, box ver
 	}
 	box.Dialect = db.For(db.EngineOf(url))
 	box.DB, box.Err = app.OpenDatabase(ctx, url, app.ExistingFile)
-	if setup := relay.AsSetup(box.Err); setup != nil {
+	if setup := event.AsSetup(box.Err); setup != nil {
 		setup.Fix = "check --inbox"
 	}
 	return group, box, nil

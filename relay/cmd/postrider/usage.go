@@ -5,7 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 )
 
 // checkUsage checks the shared flags before any command runs, so that a usage error changes nothing.
@@ -45,7 +46,7 @@ func outputFormats(cmd *cobra.Command) []string {
 // checkTargetTopic does not leave the name to the repair, because opening an outbox for one can write to it.
 func checkTargetTopic(cmd *cobra.Command) error {
 	if topic, _ := cmd.Flags().GetString("to-topic"); topic != "" {
-		if _, failure := new(relay.Router).Route(&relay.Event{Topic: topic}); failure != nil {
+		if _, failure := new(record.Router).Route(&event.Event{Topic: topic}); failure != nil {
 			return &usageError{thing: "--to-topic", reason: failure.Text, next: "correct the topic's name"}
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -113,7 +113,7 @@ func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *store.Target, out
 		return nil, &usageError{thing: "--repair", reason: fmt.Sprintf("%d events are missing, more than --limit", report.Totals.Missing),
 			next: "raise --limit, or repair shorter ranges, oldest first"}
 	}
-	var filter relay.Filter
+	var filter event.Filter
 	for _, missing := range report.Missing {
 		if missing.EventID != "" {
 			filter.EventIDs = append(filter.EventIDs, missing.EventID)
@@ -210,11 +210,11 @@ func (c *cli) check(ctx context.Context, cfg *store.Target, do func(*verify.Chec
 
 // indexAdvice names the index that would have avoided a statement timeout.
 func indexAdvice(ctx context.Context, err error, outbox store.Outbox, columns func(*sqlstore.Admin) string) error {
-	if ctx.Err() != nil || relay.AsSetup(err) != nil {
+	if ctx.Err() != nil || event.AsSetup(err) != nil {
 		return err
 	}
 	err = tooSlow(err)
-	if slow := relay.AsSetup(err); slow != nil {
+	if slow := event.AsSetup(err); slow != nil {
 		if table, failure := outbox.Table(ctx); failure == nil && columns(table.SQL()) != "" {
 			slow.Fix = fmt.Sprintf("check for locks on the table\non a large table, create an index on %s (%s), with CONCURRENTLY on PostgreSQL", table.SQL().Name, columns(table.SQL()))
 		}

@@ -12,7 +12,8 @@ import (
 
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/text/hostpattern"
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
@@ -149,7 +150,7 @@ func (c *checker) kafka(judge func(map[string]string) error) {
 		return
 	}
 	for _, err := range flatten(judge(c.Kafka.Reveal())) {
-		var setup *relay.SetupError
+		var setup *event.SetupError
 		if errors.As(err, &setup) && strings.HasPrefix(setup.Thing, "kafka.") {
 			if setup.Thing == "kafka.bootstrap.servers" && c.Kafka["bootstrap.servers"].Empty() {
 				continue // whether it is needed, required decides
@@ -216,28 +217,28 @@ func (c *checker) outbox() {
 
 // topicTrouble says why a name cannot be a topic, by the rule that the relay goes by, or "".
 func topicTrouble(name string) string {
-	t, err := relay.ParseTemplate(name)
+	t, err := record.ParseTemplate(name)
 	if err != nil {
 		return err.Error()
 	}
 	letter := "a" // stands for whatever the event will bring
-	sample := &relay.Event{AggregateType: letter, AggregateID: letter, Type: letter, Key: &letter}
-	if _, failure := (&relay.Router{Default: t}).Route(sample); failure != nil {
+	sample := &event.Event{AggregateType: letter, AggregateID: letter, Type: letter, Key: &letter}
+	if _, failure := (&record.Router{Default: t}).Route(sample); failure != nil {
 		return failure.Text
 	}
 	return ""
 }
 
 func (c *checker) record() {
-	c.choice("record.profile", c.Record.Profile, []string{relay.ProfilePostrider, relay.ProfileDebezium, relay.ProfileCloudEventsBinary, relay.ProfileCloudEventsStructured})
+	c.choice("record.profile", c.Record.Profile, []string{record.ProfilePostrider, record.ProfileDebezium, record.ProfileCloudEventsBinary, record.ProfileCloudEventsStructured})
 	c.cloudEvents()
-	c.choice("record.envelope", string(c.Record.Envelope), []string{string(relay.EnvelopeNone), string(relay.EnvelopeJSON), string(relay.EnvelopeEventuate)})
+	c.choice("record.envelope", string(c.Record.Envelope), []string{string(record.EnvelopeNone), string(record.EnvelopeJSON), string(record.EnvelopeEventuate)})
 	c.partitioner()
 	c.choice("record.empty_payload", c.Record.EmptyPayload, []string{"keep", "tombstone"})
 	c.choice("record.json", c.Record.JSON, []string{"auto", "keep", "compact"})
 	c.addedHeaders()
 	if c.Record.ContentType == "" {
-		c.bad("record.content_type", "is empty", "use a value such as "+relay.DefaultContentType)
+		c.bad("record.content_type", "is empty", "use a value such as "+record.DefaultContentType)
 	}
 	c.deniedHeaders()
 	c.formats()

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -91,7 +91,7 @@ func (c *checker) claims() {
 			"set outbox.columns.status or outbox.columns.sent_at, or, only if no row in the table has been published yet, use after_send: delete, which publishes and deletes every row")
 	}
 	switch {
-	case c.Relay.Claim != relay.ClaimRows:
+	case c.Relay.Claim != event.ClaimRows:
 	case t.Status == "":
 		c.bad("relay.claim", "claim: rows needs a status column", "use claim: lanes, or set outbox.columns.status")
 	case c.Outbox.States.Sending == "":

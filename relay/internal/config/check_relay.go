@@ -5,13 +5,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func (c *checker) relay() {
 	r := &c.Relay
 	c.source()
-	c.choice("relay.claim", string(r.Claim), []string{string(relay.ClaimSingle), string(relay.ClaimLanes), string(relay.ClaimRows)})
+	c.choice("relay.claim", string(r.Claim), []string{string(event.ClaimSingle), string(event.ClaimLanes), string(event.ClaimRows)})
 	within(c, "relay.lanes", r.Lanes, 1, 1000)
 	if r.MinActive != 0 { // A Relay built in Go may leave it out.
 		within(c, "relay.min_active", r.MinActive, 1, 1000)
@@ -22,7 +22,7 @@ func (c *checker) relay() {
 	if r.TransactionProtocol != "" { // a Relay built in Go may leave it out
 		c.choice("relay.transaction_protocol", r.TransactionProtocol, []string{"auto", TransactionsV1})
 	}
-	if r.Delivery == ExactlyOnce && r.Claim != relay.ClaimLanes {
+	if r.Delivery == ExactlyOnce && r.Claim != event.ClaimLanes {
 		c.bad("relay.delivery", "exactly-once requires producer fencing, which claim: "+string(r.Claim)+" does not provide", "use claim: lanes, or delivery: at-least-once")
 	}
 	c.group()
@@ -45,7 +45,7 @@ func (c *checker) relay() {
 // group checks what is about the group in which relays share lanes.
 func (c *checker) group() {
 	for _, name := range []string{"group.protocol", "group.instance.id"} {
-		if !c.Kafka[name].Empty() && c.Relay.Claim != relay.ClaimLanes {
+		if !c.Kafka[name].Empty() && c.Relay.Claim != event.ClaimLanes {
 			c.bad("kafka."+name, "applies only to lanes mode, but relay.claim is "+string(c.Relay.Claim), "use claim: lanes, or remove it")
 		}
 	}
@@ -67,7 +67,7 @@ func (c *checker) orDefault(path string, value, high int) {
 func (c *checker) retry() {
 	const longest = 30 * 24 * time.Hour
 	r := &c.Relay.Retry
-	c.choice("relay.retry.on_dead", r.OnDead, []string{relay.OnDeadHold, relay.OnDeadSkip})
+	c.choice("relay.retry.on_dead", r.OnDead, []string{event.OnDeadHold, event.OnDeadSkip})
 	if reason := topicTrouble(r.DeadLetterTopic); r.DeadLetterTopic != "" && reason != "" {
 		c.bad("relay.retry.dead_letter_topic", reason, "")
 	} else if strings.Contains(r.DeadLetterTopic, "$") {

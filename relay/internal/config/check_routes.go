@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/record"
 )
 
 // templates checks routes and the default topic.
@@ -51,7 +51,7 @@ func (c *checker) template(path, text string, topic bool) {
 			return
 		}
 	}
-	if _, err := relay.ParseTemplate(text); err != nil {
+	if _, err := record.ParseTemplate(text); err != nil {
 		c.bad(path, err.Error(), "")
 		return
 	}
@@ -70,7 +70,7 @@ func (c *checker) variable(path, name string) bool {
 		"event_type": t.EventType, "message_key": t.MessageKey + t.AggregateID, "event_id": t.EventID,
 	}[name]
 	if !known {
-		names := relay.TemplateVariables
+		names := record.TemplateVariables
 		if c.discovered {
 			names = append([]string{"tenant"}, names...)
 		}

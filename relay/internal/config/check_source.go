@@ -1,6 +1,6 @@
 package config
 
-import "github.com/postrider/postrider/relay/internal/engine"
+import "github.com/postrider/postrider/relay/internal/event"
 
 // Values of relay.source, relay.after_send and relay.snapshot that concern the database's change log.
 const (
@@ -25,7 +25,7 @@ func (c *checker) source() {
 		c.bad("relay.after_send", "leave requires relay.source: tail, because polling cannot tell which rows were published",
 			"set relay.source: tail, or use after_send: mark")
 	}
-	if c.LogOnly() && (r.Claim != relay.ClaimLanes || r.Delivery != ExactlyOnce) {
+	if c.LogOnly() && (r.Claim != event.ClaimLanes || r.Delivery != ExactlyOnce) {
 		c.bad("relay.after_send", "leave requires relay.claim: lanes and relay.delivery: exactly-once, because the log position is committed in Kafka transactions",
 			"use those settings, or after_send: mark")
 	}

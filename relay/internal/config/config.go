@@ -4,7 +4,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/typename"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -68,16 +69,16 @@ type Outbox struct {
 	Name     string // the relay group
 	Preset   string
 	Table    string
-	Columns  relay.Columns
-	States   relay.States
+	Columns  event.Columns
+	States   event.States
 	TimeZone string // IANA name for time columns without zone; empty: the session's default
-	// ScheduleMargin is a duration or "never": see relay.Table.ScheduleMargin. Empty means one minute.
+	// ScheduleMargin is a duration or "never": see event.Table.ScheduleMargin. Empty means one minute.
 	ScheduleMargin string
 
 	OrderBy       string // columns separated by commas, or "none"
 	EventIDPrefix string
-	Where         relay.ColumnValues
-	OnSent        relay.ColumnValues
+	Where         event.ColumnValues
+	OnSent        event.ColumnValues
 	Cascade       string // "refuse" or "allow": whether deleting an outbox row may delete other rows
 }
 
@@ -98,7 +99,7 @@ type Match struct {
 // Record says how a record looks.
 type Record struct {
 	Profile     string // one of the relay.Profile constants
-	Envelope    relay.Envelope
+	Envelope    record.Envelope
 	ContentType string // content-type header of events whose row names none
 	Headers     Headers
 
@@ -142,7 +143,7 @@ const TransactionsV1 = "v1"
 type Relay struct {
 	Name              string // shown in locks and logs; the host's name by default
 	Source            string // "poll" or SourceTail
-	Claim             relay.ClaimMode
+	Claim             event.ClaimMode
 	Lanes             int           // claim: lanes: how many; fixed by the control topic once it exists
 	MinActive         int           // claim: lanes: how many relays hold lanes even without a backlog
 	Flows             int           // how many send side by side, each its share of the keys
@@ -168,7 +169,7 @@ type Retry struct {
 	Backoff         Backoff
 	Schedule        []time.Duration // the wait after the first, second, … failure; then DEAD
 	MaxAttempts     int             // with a Schedule always one more than its length
-	OnDead          string          // relay.OnDeadHold or relay.OnDeadSkip
+	OnDead          string          // event.OnDeadHold or event.OnDeadSkip
 	DeadLetterTopic string          // empty: none
 }
 
@@ -202,10 +203,10 @@ type Log struct {
 // defaults are stated.
 func Default() Config {
 	c := Config{
-		Topic:  relay.DefaultTopic,
+		Topic:  record.DefaultTopic,
 		Outbox: Outbox{Name: "outbox", Preset: DefaultPreset},
 		Record: Record{
-			Profile: "postrider", Envelope: relay.EnvelopeNone, ContentType: relay.DefaultContentType, EmptyPayload: "keep", JSON: "auto", Partitioner: "murmur2",
+			Profile: "postrider", Envelope: record.EnvelopeNone, ContentType: record.DefaultContentType, EmptyPayload: "keep", JSON: "auto", Partitioner: "murmur2",
 			Headers: Headers{Format: formatRaw},
 			Key:     KeyFormat{Format: formatRaw, Subject: "${topic}-key"},
 			Value:   ValueFormat{Format: formatRaw, Subject: "${topic}-value", Payload: "text", Bytes: "convert"},
@@ -214,7 +215,7 @@ func Default() Config {
 		SchemaRegistry: SchemaRegistry{NewSchemas: "register"},
 		Relay: Relay{
 			Source:       "poll",
-			Claim:        relay.ClaimLanes,
+			Claim:        event.ClaimLanes,
 			Lanes:        16,
 			MinActive:    1,
 			Flows:        2,
@@ -225,7 +226,7 @@ func Default() Config {
 			Retry: Retry{
 				Backoff:     Backoff{Initial: time.Second, Factor: 2, Max: 5 * time.Minute, Jitter: 0.2},
 				MaxAttempts: 16,
-				OnDead:      relay.OnDeadHold,
+				OnDead:      event.OnDeadHold,
 			},
 			SessionTimeout:    10 * time.Second,
 			ClaimTimeout:      time.Minute,
@@ -260,10 +261,10 @@ func (c *Config) DatabaseURL() string {
 }
 
 // Table returns the outbox table as the relay takes it.
-func (c *Config) Table() relay.Table {
+func (c *Config) Table() event.Table {
 	own := mapping.Presets[DefaultPreset]
 	margin, _ := parseScheduleMargin(c.Outbox.ScheduleMargin) // Load has checked it.
-	return relay.Table{
+	return event.Table{
 		Name:     c.Outbox.Table,
 		Columns:  c.Outbox.Columns,
 		States:   c.Outbox.States,
@@ -284,20 +285,20 @@ func (c *Config) Table() relay.Table {
 
 // Router returns the routes as the relay takes them. Load has checked the templates; one that cannot
 // be read panics.
-func (c *Config) Router() relay.Router {
-	r := relay.Router{Default: relay.MustTemplate(c.Topic), Rename: c.Record.renamer()}
+func (c *Config) Router() record.Router {
+	r := record.Router{Default: record.MustTemplate(c.Topic), Rename: c.Record.renamer()}
 	if c.topicOnlyFromRow() {
 		// Expands to nothing, so that a row without a topic is rejected and not sent to "-events".
-		r.Default = relay.MustTemplate("${aggregate_type}")
+		r.Default = record.MustTemplate("${aggregate_type}")
 	}
 	for _, route := range c.Routes {
 		for _, aggregateType := range typename.Spellings(route.Match.AggregateType) {
 			for _, eventType := range typename.Spellings(route.Match.EventType) {
-				r.Routes = append(r.Routes, relay.Route{
+				r.Routes = append(r.Routes, record.Route{
 					AggregateType: aggregateType,
 					EventType:     eventType,
-					Topic:         relay.MustTemplate(route.Topic),
-					Key:           relay.MustTemplate(route.Key),
+					Topic:         record.MustTemplate(route.Topic),
+					Key:           record.MustTemplate(route.Key),
 					Partition:     route.Partition,
 				})
 			}
@@ -307,14 +308,14 @@ func (c *Config) Router() relay.Router {
 }
 
 func (c *Config) topicOnlyFromRow() bool {
-	return c.Topic == relay.DefaultTopic && c.Outbox.Columns.AggregateType == "" && c.Outbox.Columns.Topic != ""
+	return c.Topic == record.DefaultTopic && c.Outbox.Columns.AggregateType == "" && c.Outbox.Columns.Topic != ""
 }
 
 // Backoff returns the retry rule as the relay takes it, where 0 stands for the default jitter and a
 // negative number for none.
-func (c *Config) Backoff() relay.Backoff {
+func (c *Config) Backoff() event.Backoff {
 	r := c.Relay.Retry
-	b := relay.Backoff{
+	b := event.Backoff{
 		Initial: r.Backoff.Initial, Factor: r.Backoff.Factor, Max: r.Backoff.Max, Jitter: r.Backoff.Jitter,
 		Schedule: r.Schedule, MaxAttempts: r.MaxAttempts,
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
@@ -51,7 +51,7 @@ func (d *decoder) decode(path string, n *node, v reflect.Value) {
 	case *Properties:
 		d.properties(path, n, p)
 		return
-	case *relay.ColumnValues:
+	case *event.ColumnValues:
 		*p = d.columnValues(path, n)
 		return
 	case *Size:

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -45,7 +45,7 @@ func (d *decoder) joined(path string, n *node) string {
 	return strings.Join(parts, ", ")
 }
 
-func (d *decoder) columnValues(path string, n *node) relay.ColumnValues {
+func (d *decoder) columnValues(path string, n *node) event.ColumnValues {
 	if n.kind != kindMapping {
 		d.add(n, path, "must be a mapping of columns to values, not "+n.kind.String(), "use {column: value}; SQL is not accepted")
 	}
@@ -58,13 +58,13 @@ func (d *decoder) columnValues(path string, n *node) relay.ColumnValues {
 		columns[f.key] = d.values(join(path, showKey(f.key)), f.value)
 	}
 	text, _ := json.Marshal(columns) // strings always encode
-	return relay.ColumnValues(text)
+	return event.ColumnValues(text)
 }
 
 // inline is a mapping that is shown as one value, because its keys are not configuration keys.
 type inline pairs
 
-func showColumnValues(text relay.ColumnValues) (out inline) {
+func showColumnValues(text event.ColumnValues) (out inline) {
 	conditions, _ := mapping.Conditions(text) // Load reports the error
 	for _, c := range conditions {
 		values := make([]any, len(c.Values))

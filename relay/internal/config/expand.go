@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
@@ -68,7 +68,7 @@ func (d *decoder) warnLiteral(path string, n *node, text string) {
 		text = strings.ReplaceAll(text, tenantVariable, " ")
 	}
 	m := placeholder.FindStringSubmatch(text)
-	if m == nil || slices.Contains(relay.TemplateVariables, m[1]) || path == "topic" || strings.HasPrefix(path, "routes[") ||
+	if m == nil || slices.Contains(record.TemplateVariables, m[1]) || path == "topic" || strings.HasPrefix(path, "routes[") ||
 		strings.HasPrefix(path, "record.rename_topics[") || m[1] == "topic" && strings.HasSuffix(path, ".subject") {
 		return
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 )
 
 func TestDeniedHeadersAreMatchedAsMeant(t *testing.T) {
@@ -19,8 +20,8 @@ func TestDeniedHeadersAreMatchedAsMeant(t *testing.T) {
 		l, problems := load(t, "record.headers.deny: "+deny, config.Options{})
 		require.Empty(t, problems, deny)
 		encoder := l.Encoder()
-		record, _ := encoder.Encode(&relay.Event{Headers: []relay.Header{{Name: "x-partner-key"}, {Name: "tenant"}}}, relay.Destination{})
-		assert.Equal(t, []relay.Header{{Name: "tenant"}}, record.Headers[5:], deny)
+		rec, _ := encoder.Encode(&event.Event{Headers: []event.Header{{Name: "x-partner-key"}, {Name: "tenant"}}}, record.Destination{})
+		assert.Equal(t, []event.Header{{Name: "tenant"}}, rec.Headers[5:], deny)
 	}
 	for _, pattern := range []string{"^x-", "x-.*", ".*token", "x-.+-key", "x-(a|b)-key", "x-[a-z]*", "x-{a,b}", "x-%", `x-\w+`, "token$", " "} {
 		_, problems := load(t, "record.headers.deny: ['"+pattern+"']", config.Options{})

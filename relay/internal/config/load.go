@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -39,7 +39,7 @@ type Options struct {
 	// Offline ignores the database, kafka and kafka_properties_file settings, for a command that connects to nothing.
 	Offline bool
 	// CheckKafka judges the kafka section, when there is one. Of the errors it joins, those that are
-	// *relay.SetupError with a Thing "kafka.NAME" are shown at the place of that property.
+	// *event.SetupError with a Thing "kafka.NAME" are shown at the place of that property.
 	CheckKafka func(properties map[string]string) error
 }
 
@@ -56,7 +56,7 @@ type Loaded struct {
 }
 
 // Load reads the sources, the file below the environment below the flags. Its error is Problems with
-// what is wrong (the first 50), or a *relay.SetupError when there is no file to read.
+// what is wrong (the first 50), or a *event.SetupError when there is no file to read.
 func Load(o Options) (*Loaded, error) {
 	root := &node{kind: kindMapping}
 	var problems Problems
@@ -136,7 +136,7 @@ func (s sources) decode(root *node, v variant) (*Loaded, *decoder) {
 	if l.Relay.Name == "" {
 		l.Relay.Name = s.Hostname
 	}
-	if l.Relay.Claim != relay.ClaimLanes && !l.Origin("relay.delivery").given() {
+	if l.Relay.Claim != event.ClaimLanes && !l.Origin("relay.delivery").given() {
 		l.Relay.Delivery = AtLeastOnce // Kafka has nothing to fence these relays by
 	}
 	l.pollIntervalSet, l.lanesSet = l.Origin("relay.poll_interval").given(), l.Origin("relay.lanes").given()
@@ -205,12 +205,12 @@ func readFile(o Options) ([]byte, error) {
 }
 
 func fileError(name string, err error) error {
-	e := &relay.SetupError{Kind: relay.SetupUsage, Thing: "configuration file " + name, Reason: fileTrouble(err)}
+	e := &event.SetupError{Kind: event.SetupUsage, Thing: "configuration file " + name, Reason: fileTrouble(err)}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		e.Kind, e.Fix = relay.SetupNotFound, "create one with: postrider config init "+shellquote.Operand(name)
+		e.Kind, e.Fix = event.SetupNotFound, "create one with: postrider config init "+shellquote.Operand(name)
 	case errors.Is(err, os.ErrPermission):
-		e.Kind, e.Fix = relay.SetupPermission, "grant this user read access"
+		e.Kind, e.Fix = event.SetupPermission, "grant this user read access"
 	}
 	return e
 }

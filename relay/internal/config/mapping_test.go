@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestMapping_ListsAndValuesSurvivePrinting(t *testing.T) {
@@ -19,9 +19,9 @@ func TestMapping_ListsAndValuesSurvivePrinting(t *testing.T) {
   on_sent.expires: now + 1d
 `, config.Options{Environ: []string{"POSTRIDER_OUTBOX_ORDER_BY=[at, n]"}})
 	require.Empty(t, problems)
-	want := relay.Table{
-		Name: "outbox", AfterSend: "mark", OrderBy: "at, n", States: relay.States{New: "false, NULL", Sent: "true"},
-		Columns: relay.Columns{ID: "tx, n", EventID: "tx, n", Payload: `body$["a.b"]`, Topic: "last_segment(url)", Status: "done"},
+	want := event.Table{
+		Name: "outbox", AfterSend: "mark", OrderBy: "at, n", States: event.States{New: "false, NULL", Sent: "true"},
+		Columns: event.Columns{ID: "tx, n", EventID: "tx, n", Payload: `body$["a.b"]`, Topic: "last_segment(url)", Status: "done"},
 		Where:   `{"deleted_at":[null],"tenant":["a, b","null"]}`, OnSent: `{"expires":["now + 1d"]}`,
 	}
 	require.Equal(t, want, l.Table())
@@ -30,7 +30,7 @@ func TestMapping_ListsAndValuesSurvivePrinting(t *testing.T) {
 	require.Equal(t, want, again.Table())
 
 	router := again.Router()
-	_, failure := router.Route(&relay.Event{})
+	_, failure := router.Route(&event.Event{})
 	require.NotNil(t, failure, "a row without a topic has no default")
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
@@ -145,7 +145,7 @@ func shown(v reflect.Value, path string) any {
 		return out
 	case time.Duration:
 		return raw(formatDuration(x))
-	case relay.ColumnValues:
+	case event.ColumnValues:
 		return showColumnValues(x)
 	case Size:
 		return raw(x.String())

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -145,7 +145,7 @@ func TestTemplate(t *testing.T) {
 
 func TestConfig_Table(t *testing.T) {
 	t.Parallel()
-	table := func(yaml string) relay.Table {
+	table := func(yaml string) event.Table {
 		l, problems := load(t, yaml, config.Options{})
 		require.Empty(t, problems)
 		return l.Table()
@@ -167,13 +167,13 @@ func TestConfig_Table(t *testing.T) {
 	require.Equal(t, "published_at", mysql.Columns.SentAt)
 	require.Empty(t, mysql.Columns.Headers)
 	require.Equal(t, "Asia/Shanghai", mysql.TimeZone)
-	require.Equal(t, relay.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "GIVEN_UP"}, mysql.States)
+	require.Equal(t, event.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "GIVEN_UP"}, mysql.States)
 
 	postgres := table("outbox: {preset: article-postgres}")
 	require.Equal(t, "outbox_events", postgres.Name)
 	require.False(t, postgres.Own)
 	require.Equal(t, "updated_at?", postgres.Columns.UpdatedAt)
-	require.Equal(t, relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}, postgres.States)
+	require.Equal(t, event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}, postgres.States)
 }
 
 func TestConfig_RouterAndBackoff(t *testing.T) {
@@ -182,16 +182,16 @@ func TestConfig_RouterAndBackoff(t *testing.T) {
 		"relay: {retry: {backoff: {jitter: 0, initial: 2s}, max_attempts: 3}}\n", config.Options{})
 	require.Empty(t, problems)
 	r := l.Router()
-	d, failure := r.Route(&relay.Event{AggregateType: "Order", AggregateID: "7", Type: "Made"})
+	d, failure := r.Route(&event.Event{AggregateType: "Order", AggregateID: "7", Type: "Made"})
 	require.Nil(t, failure)
 	require.Equal(t, "o-Made", d.Topic)
 	require.Equal(t, "7", *d.Key)
 	require.Equal(t, int32(3), *d.Partition)
 	key := "k"
-	d, _ = r.Route(&relay.Event{Type: "X", Key: &key})
+	d, _ = r.Route(&event.Event{Type: "X", Key: &key})
 	require.Equal(t, "x", d.Topic)
 	require.Equal(t, "k", *d.Key)
-	d, _ = r.Route(&relay.Event{})
+	d, _ = r.Route(&event.Event{})
 	require.Equal(t, "rest", d.Topic)
 
 	wait, again := l.Backoff().Next(2, 1)

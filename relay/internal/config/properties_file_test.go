@@ -13,7 +13,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka"
 )
 
@@ -45,7 +45,7 @@ func loadProperties(t *testing.T, text, yaml string, environ ...string) (*config
 			_, problems, _ := kafka.Parse(properties)
 			var errs []error
 			for _, p := range problems {
-				errs = append(errs, &relay.SetupError{Thing: "kafka." + p.Property, Reason: p.Reason, Fix: p.Fix})
+				errs = append(errs, &event.SetupError{Thing: "kafka." + p.Property, Reason: p.Reason, Fix: p.Fix})
 			}
 			return errors.Join(errs...)
 		},

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -21,8 +21,8 @@ type Protect struct {
 }
 
 // rulesNotLoaded keeps a relay that is assembled by hand from ignoring protect.rules.
-func rulesNotLoaded(*relay.Event) ([]byte, *relay.Failure) {
-	return nil, &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_NOT_PROTECTED", Text: "protect.rules is set, but the encoder does not apply it",
+func rulesNotLoaded(*event.Event) ([]byte, *event.Failure) {
+	return nil, &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_NOT_PROTECTED", Text: "protect.rules is set, but the encoder does not apply it",
 		Hint: "use app.Embed, or set Encoder.Transform"}
 }
 

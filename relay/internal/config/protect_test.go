@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 )
 
 func loadFieldRule(rule, columns string) (*config.Loaded, error) {
@@ -51,7 +52,7 @@ func TestEncoderDoesNotIgnoreFieldRules(t *testing.T) {
 	l, err := loadFieldRule("event_type: Paid, mask: card", "")
 	require.NoError(t, err)
 	encoder := l.Encoder()
-	_, failure := encoder.Encode(&relay.Event{Type: "Paid", Payload: []byte(`{"card":1}`)}, relay.Destination{})
+	_, failure := encoder.Encode(&event.Event{Type: "Paid", Payload: []byte(`{"card":1}`)}, record.Destination{})
 	require.NotNil(t, failure)
 }
 

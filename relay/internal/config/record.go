@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/cloudevents"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 	"github.com/postrider/postrider/relay/internal/text/profile"
 )
@@ -22,16 +23,16 @@ type Header struct {
 // Encoder returns the record format as the relay takes it. It panics on a template that Load would reject.
 // If protect.rules is set, the encoder rejects every payload until the caller replaces its Transform. The same holds
 // for Convert if the record settings name a format or a column.
-func (c *Config) Encoder() relay.Encoder {
+func (c *Config) Encoder() record.Encoder {
 	r := &c.Record
-	e := relay.Encoder{
+	e := record.Encoder{
 		Profile: r.Profile, Envelope: r.Envelope, ContentType: r.ContentType,
 		DenyHeaders: r.Headers.Deny, AllowHeaders: r.Headers.Allow,
 		TombstoneOnEmpty: r.EmptyPayload == "tombstone", CompactJSON: r.JSON == "compact",
 		Source: cmp.Or(r.Source, "/"+c.Outbox.Name),
 	}
 	for _, h := range r.Headers.Add {
-		e.AddHeaders = append(e.AddHeaders, relay.HeaderTemplate{Name: h.Name, Value: relay.MustTemplate(h.Value)})
+		e.AddHeaders = append(e.AddHeaders, record.HeaderTemplate{Name: h.Name, Value: record.MustTemplate(h.Value)})
 	}
 	if len(c.Protect.Rules) > 0 {
 		e.Transform = rulesNotLoaded
@@ -54,9 +55,9 @@ func (l *Loaded) debeziumDefaults() {
 		source = "preset debezium"
 		imply("relay.source", &l.Relay.Source, "tail")
 		imply("relay.after_send", &l.Relay.AfterSend, "leave")
-		imply("record.profile", &l.Record.Profile, relay.ProfileDebezium)
+		imply("record.profile", &l.Record.Profile, record.ProfileDebezium)
 	}
-	if l.Outbox.Preset == debeziumPreset || l.Record.Profile == relay.ProfileDebezium {
+	if l.Outbox.Preset == debeziumPreset || l.Record.Profile == record.ProfileDebezium {
 		imply("topic", &l.Topic, "outbox.event.${aggregate_type}")
 	}
 }
@@ -97,10 +98,10 @@ func (c *checker) addedHeaders() {
 
 func (c *checker) cloudEvents() {
 	r := &c.Record
-	if r.Profile != relay.ProfileCloudEventsBinary && r.Profile != relay.ProfileCloudEventsStructured {
+	if r.Profile != record.ProfileCloudEventsBinary && r.Profile != record.ProfileCloudEventsStructured {
 		return
 	}
-	if r.Envelope != relay.EnvelopeNone {
+	if r.Envelope != record.EnvelopeNone {
 		c.bad("record.envelope", "cannot be combined with record.profile: "+r.Profile, "use none")
 	}
 	if err := cloudevents.Check("source", r.Source); r.Source != "" && err != nil {
@@ -109,12 +110,12 @@ func (c *checker) cloudEvents() {
 		c.portableAttribute("record.source", "source", r.Source)
 	}
 	if err := cloudevents.Check("datacontenttype", r.ContentType); r.ContentType != "" && err != nil {
-		c.bad("record.content_type", err.Error(), "use a value such as "+relay.DefaultContentType)
+		c.bad("record.content_type", err.Error(), "use a value such as "+record.DefaultContentType)
 	}
-	sample := &relay.Event{ID: "a", AggregateType: "a", AggregateID: "a", Type: "a", Key: new("a")}
+	sample := &event.Event{ID: "a", AggregateType: "a", AggregateID: "a", Type: "a", Key: new("a")}
 	for i, h := range r.Headers.Add {
 		name, ok := cloudevents.Attribute(h.Name)
-		value, err := relay.ParseTemplate(h.Value)
+		value, err := record.ParseTemplate(h.Value)
 		if !ok || err != nil { // addedHeaders reports a bad template
 			continue
 		}

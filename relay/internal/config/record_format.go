@@ -8,7 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/text/profile"
 )
 
@@ -82,8 +83,8 @@ func (r *Record) converts() bool {
 }
 
 // notConverted keeps a relay that is assembled by hand from ignoring the record settings.
-func notConverted(*relay.Event, *relay.Record) *relay.Failure {
-	return &relay.Failure{Class: relay.ClassPermanent, Code: "RECORD_NOT_CONVERTED", Text: "the record settings name formats or columns, but the encoder does not apply them",
+func notConverted(*event.Event, *event.Record) *event.Failure {
+	return &event.Failure{Class: event.ClassPermanent, Code: "RECORD_NOT_CONVERTED", Text: "the record settings name formats or columns, but the encoder does not apply them",
 		Hint: "use app.Embed, or set Encoder.Convert"}
 }
 
@@ -159,12 +160,12 @@ func (c *checker) formats() {
 		(r.Headers.Format != formatRaw || len(r.Headers.Omit) > 0 || slices.ContainsFunc(r.Headers.Add, func(h Header) bool { return h.Column != "" })) {
 		c.bad("record.profile", "CloudEvents define their own headers", "remove record.headers.format, record.headers.omit and headers from columns")
 	}
-	if r.Profile == relay.ProfileCloudEventsStructured && slices.Contains([]string{"json", "json-with-schema", "connect-avro", "avro"}, r.Value.Format) {
-		c.bad("record.value.format", "would encode a structured CloudEvent a second time", "remove it, or use record.profile: "+relay.ProfileCloudEventsBinary)
+	if r.Profile == record.ProfileCloudEventsStructured && slices.Contains([]string{"json", "json-with-schema", "connect-avro", "avro"}, r.Value.Format) {
+		c.bad("record.value.format", "would encode a structured CloudEvent a second time", "remove it, or use record.profile: "+record.ProfileCloudEventsBinary)
 	}
-	if r.Profile == relay.ProfileCloudEventsStructured && len(r.Value.Fields) > 0 {
+	if r.Profile == record.ProfileCloudEventsStructured && len(r.Value.Fields) > 0 {
 		c.Notices = append(c.Notices, "record.value.fields: wraps the structured CloudEvent, so CloudEvents SDKs and the Go consumer reject the records; "+
-			"remove it, or use record.profile: "+relay.ProfileCloudEventsBinary)
+			"remove it, or use record.profile: "+record.ProfileCloudEventsBinary)
 	}
 	c.schemaRegistry()
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 )
 
 func loadText(text string) (*config.Loaded, error) {
@@ -33,7 +34,7 @@ func TestRecordSettings_AreNeverIgnoredByAHandMadeRelay(t *testing.T) {
 	l, err := loadText("record: {key: {format: json}}")
 	require.NoError(t, err)
 	encoder := l.Encoder()
-	_, failure := encoder.Encode(&relay.Event{}, relay.Destination{})
+	_, failure := encoder.Encode(&event.Event{}, record.Destination{})
 	require.Equal(t, "RECORD_NOT_CONVERTED", failure.Code)
 }
 
@@ -42,10 +43,10 @@ func TestRecordSettings_RenameWholeMatchesInOrder(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, l.Notices)
 	router := l.Router()
-	for event, want := range map[*relay.Event]string{
+	for e, want := range map[*event.Event]string{
 		{AggregateType: "AEvent"}: "A1", {AggregateType: "BEvent"}: "t.B", {AggregateType: "Events"}: "Events", {Topic: "OwnEvent"}: "OwnEvent",
 	} {
-		to, failure := router.Route(event)
+		to, failure := router.Route(e)
 		require.Nil(t, failure)
 		require.Equal(t, want, to.Topic)
 	}

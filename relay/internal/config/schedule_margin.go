@@ -10,7 +10,7 @@ import (
 
 const defaultScheduleMargin = "1m"
 
-// parseScheduleMargin returns relay.Table.ScheduleMargin, which is zero for the default.
+// parseScheduleMargin returns event.Table.ScheduleMargin, which is zero for the default.
 func parseScheduleMargin(text string) (margin time.Duration, valid bool) {
 	switch text = strings.TrimSpace(text); strings.ToLower(text) {
 	case "":

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
@@ -38,7 +38,7 @@ var docs = map[string]string{
 	"routes": "Topics for events whose row has none. The first matching route applies. For example:\n" +
 		"  - {match: {aggregate_type: Order}, topic: orders}\n" +
 		"  - {match: {event_type: UserDeleted}, topic: \"users-${event_type}\", key: \"${aggregate_id}\", partition: 0}",
-	"topic":                                  "Topic for events that match no route. Variables: ${" + strings.Join(relay.TemplateVariables, "}, ${") + "}.",
+	"topic":                                  "Topic for events that match no route. Variables: ${" + strings.Join(record.TemplateVariables, "}, ${") + "}.",
 	"record":                                 "The Kafka record format.",
 	"record.profile":                         "postrider: headers event_id, event_type, aggregate_type, aggregate_id and content-type.\ndebezium: header id, and the default topic outbox.event.${aggregate_type}.\ncloudevents-binary, cloudevents-structured: CloudEvents 1.0, with the attributes in ce_ headers or in the value.",
 	"record.source":                          "The CloudEvents source attribute, a URI reference. Empty: / followed by outbox.name.",

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -54,7 +54,7 @@ func eventPlanner(verb string) planner {
 		for _, row := range repair.Sample {
 			p.Sample = append(p.Sample, planItem{EventID: row.ID, Type: row.Type, Key: row.Key, Error: row.LastError})
 		}
-		if _, err := ops.AuditEntries(ctx, b.Store, s.Config.Table().Name, "", 1); p.Count > 0 && relay.AsSetup(err) != nil {
+		if _, err := ops.AuditEntries(ctx, b.Store, s.Config.Table().Name, "", 1); p.Count > 0 && event.AsSetup(err) != nil {
 			warn("this action will not be audited: " + err.Error())
 		}
 		if verb == "replay" && len(p.Sample) > 0 {
@@ -65,7 +65,7 @@ func eventPlanner(verb string) planner {
 	}
 }
 
-func (s *Server) repairFilter(verb string, query url.Values) (relay.Filter, error) {
+func (s *Server) repairFilter(verb string, query url.Values) (event.Filter, error) {
 	filter, err := ops.ParseFilter(query, map[string][]string{"replay": {"after", "no_header"}, "retry": {"to_topic"}}[verb]...)
 	filter.Limit = cmp.Or(filter.Limit, ops.DefaultLimit)
 	switch {
@@ -81,7 +81,7 @@ func (s *Server) repairFilter(verb string, query url.Values) (relay.Filter, erro
 }
 
 // repairArgs limits the command to count events, so that running it later cannot change more than were shown.
-func repairArgs(verb string, query url.Values, filter relay.Filter, count int64) []string {
+func repairArgs(verb string, query url.Values, filter event.Filter, count int64) []string {
 	args := []string{"events", verb}
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		if name == "no_header" {
@@ -122,6 +122,6 @@ func remaining(query url.Values, after string) string {
 	rest := maps.Clone(query)
 	rest.Del("since")
 	rest.Set("after", after)
-	rest.Set("status", string(relay.StateSent))
+	rest.Set("status", string(event.StateSent))
 	return rest.Encode()
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/sqlite"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
@@ -137,7 +137,7 @@ type interruptedStore struct {
 	interrupt func()
 }
 
-func (s interruptedStore) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, skipped int64, err error) {
+func (s interruptedStore) Retry(ctx context.Context, f event.Filter, dryRun bool) (done, skipped int64, err error) {
 	defer s.interrupt()
 	return s.Store.Retry(ctx, f, dryRun)
 }

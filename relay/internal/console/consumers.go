@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -35,7 +35,7 @@ type consumerList struct {
 type consumerSummary struct {
 	Group   string          `json:"group"`
 	Topics  []string        `json:"topics"`
-	Open    *relay.Count    `json:"open"`
+	Open    *event.Count    `json:"open"`
 	Oldest  *ops.DeadLetter `json:"oldest"`
 	Waiting []waits.Wait    `json:"waiting,omitempty"`
 	NoTopic bool            `json:"topic_missing"`
@@ -53,9 +53,9 @@ func (s *Server) showConsumers(r *http.Request) (consumersPage, error) {
 	if err != nil {
 		return consumersPage{}, err
 	}
-	open := relay.Count{Exact: list.Error == nil}
+	open := event.Count{Exact: list.Error == nil}
 	for _, g := range list.Groups {
-		open = addCounts(open, *cmp.Or(g.Open, &relay.Count{Exact: g.NoTopic}))
+		open = addCounts(open, *cmp.Or(g.Open, &event.Count{Exact: g.NoTopic}))
 	}
 	page := consumersPage{list, failureTabs{DeadLetters: &open}}
 	if n := s.Overview.Counts(); n != nil {
@@ -158,7 +158,7 @@ func (s *Server) consumerGroup(ctx context.Context, name string) (*ops.GroupDead
 
 // deadLetterError keeps an error of the dead-letter topic from being attributed to the database.
 func deadLetterError(err error) error {
-	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
+	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable {
 		return err
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -40,7 +40,7 @@ func classifyError(err error) *httpError {
 		return e
 	}
 	e = &httpError{status: http.StatusServiceUnavailable, key: "error.database_unavailable", cause: err}
-	switch setup := relay.AsSetup(err); {
+	switch setup := event.AsSetup(err); {
 	case errors.As(err, new(*http.MaxBytesError)):
 		e.status, e.key = http.StatusRequestEntityTooLarge, "error.too_large"
 	case errors.Is(err, context.DeadlineExceeded):
@@ -48,13 +48,13 @@ func classifyError(err error) *httpError {
 	case ops.IsEncodingError(err):
 		e.status, e.key = http.StatusBadRequest, "error.invalid_request"
 	case setup == nil:
-	case setup.Kind == relay.SetupUsage:
+	case setup.Kind == event.SetupUsage:
 		e.status, e.key = http.StatusBadRequest, "error.invalid_request"
-	case setup.Kind == relay.SetupNotFound:
+	case setup.Kind == event.SetupNotFound:
 		e.status, e.key = http.StatusNotFound, "error.not_found"
-	case setup.Kind == relay.SetupConflict:
+	case setup.Kind == event.SetupConflict:
 		e.status, e.key = http.StatusConflict, "error.conflict"
-	case setup.Kind == relay.SetupPermission:
+	case setup.Kind == event.SetupPermission:
 		e.key = "error.missing_privilege"
 	}
 	return e

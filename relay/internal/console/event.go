@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -51,7 +51,7 @@ type eventTrace struct {
 
 // requestedEvent returns the row that the id parameter names, or nil. The id is not in the path because proxies
 // and browsers rewrite slashes and dots there.
-func (s *Server) requestedEvent(r *http.Request) (*Backend, *relay.EventRow, error) {
+func (s *Server) requestedEvent(r *http.Request) (*Backend, *event.EventRow, error) {
 	id := r.URL.Query().Get("id")
 	if id == "" {
 		return nil, nil, problem(http.StatusBadRequest, "event.id.invalid_request")
@@ -85,13 +85,13 @@ func (s *Server) traceEvent(r *http.Request) (*eventTrace, error) {
 		return nil, problem(http.StatusNotFound, "event.row.not_found", clipText(200, o.EventID))
 	}
 	t := &eventTrace{Trace: verify.NewTrace(o.EventID), FullURL: s.url("/event", "id", o.EventID, "topic", o.Topic, "wait", maxTraceWait)}
-	if row != nil && row.State != relay.StateSent {
+	if row != nil && row.State != event.StateSent {
 		t.Record.State = "unsent"
 	} else {
 		ctx, cancel := context.WithTimeout(r.Context(), wait)
 		defer cancel()
 		err := s.followEvent(ctx, &t.Trace, row, o)
-		if setup := relay.AsSetup(err); row == nil && setup != nil && setup.Kind == relay.SetupNotFound {
+		if setup := event.AsSetup(err); row == nil && setup != nil && setup.Kind == event.SetupNotFound {
 			return nil, problem(http.StatusNotFound, "event.record.not_found", clipText(200, o.EventID), o.Topic)
 		}
 		if ctx.Err() != nil {
@@ -129,7 +129,7 @@ func (s *Server) traceWait(r *http.Request, hasRow bool) (time.Duration, error) 
 }
 
 // followEvent fills in the record and its consumers.
-func (s *Server) followEvent(ctx context.Context, trace *verify.Trace, row *relay.EventRow, o verify.TraceOptions) error {
+func (s *Server) followEvent(ctx context.Context, trace *verify.Trace, row *event.EventRow, o verify.TraceOptions) error {
 	cfg := s.Config.Linked(nil)
 	if err := cfg.Cluster.Reach(ctx); err != nil {
 		return err
@@ -141,7 +141,7 @@ func (s *Server) followEvent(ctx context.Context, trace *verify.Trace, row *rela
 	})
 }
 
-func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row *relay.EventRow) {
+func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row *event.EventRow) {
 	if t.Row = new(ops.EventOf(row)); row.Payload != nil {
 		t.PayloadBytes = new(len(row.Payload))
 	}
@@ -162,20 +162,20 @@ func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row
 	if t.Blocks, err = ops.WaitingBehind(ctx, &s.Config.Config, b.Store, row); err != nil {
 		t.Unseen = append(t.Unseen, "later events of the key: "+err.Error())
 	}
-	self, state := relay.Filter{EventIDs: []string{row.ID}}, row.State
+	self, state := event.Filter{EventIDs: []string{row.ID}}, row.State
 	if row.Discarded {
-		state = relay.StateDiscarded
+		state = event.StateDiscarded
 		if t.Discards, err = ops.DiscardsOf(ctx, b.Store, s.Config.Table().Name, row.ID, row.LastError); err != nil {
 			t.Unseen = append(t.Unseen, "who discarded it: "+err.Error())
 		}
 	} else if row.BlocksKey {
 		state = sqlstore.StateAhead
 	} else if t.Row.Scheduled {
-		state = relay.StateScheduled
-	} else if state == relay.StateSending {
-		expired, err := b.Store.List(ctx, relay.Filter{EventIDs: self.EventIDs, States: []relay.State{relay.StateAbandoned}})
+		state = event.StateScheduled
+	} else if state == event.StateSending {
+		expired, err := b.Store.List(ctx, event.Filter{EventIDs: self.EventIDs, States: []event.State{event.StateAbandoned}})
 		if err == nil && len(expired) > 0 {
-			state = relay.StateAbandoned
+			state = event.StateAbandoned
 		}
 	}
 	t.Repairs = s.repairLinks(self, true, state)

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -30,7 +30,7 @@ func init() {
 
 type eventList struct {
 	ops.EventPage
-	filter relay.Filter
+	filter event.Filter
 }
 
 func (s *Server) listEvents(r *http.Request) (list eventList, err error) {
@@ -71,12 +71,12 @@ type eventsView struct {
 // stateTab is a state's count, and the filter for it.
 type stateTab struct {
 	Status, URL string
-	Count       *relay.Count // nil if it is not counted
+	Count       *event.Count // nil if it is not counted
 }
 
 // stateTabs starts with the tab for any state. Each keeps the rest of the query.
 func (s *Server) stateTabs(query url.Values) []stateTab {
-	var n *relay.Counts
+	var n *event.Counts
 	if s.Overview != nil {
 		n = s.Overview.Counts()
 	}
@@ -135,7 +135,7 @@ func (s *Server) describeEventList(r *http.Request, list eventList) eventsView {
 			v.Repairs = nil
 		}
 	}
-	v.Bulk = s.repairLinks(relay.Filter{}, true, shown...)
+	v.Bulk = s.repairLinks(event.Filter{}, true, shown...)
 	if typed := r.URL.Query().Get("since"); query.Has("since") {
 		query.Set("since", typed)
 	}
@@ -156,18 +156,18 @@ func (s *Server) describeEventList(r *http.Request, list eventList) eventsView {
 }
 
 // shownStates returns the events' states as a repair tells them apart.
-func shownStates(events []ops.Event, f relay.Filter) (states []relay.State) {
+func shownStates(events []ops.Event, f event.Filter) (states []event.State) {
 	for _, e := range events {
-		state := relay.State(e.State)
+		state := event.State(e.State)
 		switch {
 		case e.Discarded:
-			state = relay.StateDiscarded
+			state = event.StateDiscarded
 		case e.Ahead:
 			state = sqlstore.StateAhead
 		case e.Scheduled:
-			state = relay.StateScheduled
-		case state == relay.StateSending && slices.Contains(f.States, relay.StateAbandoned):
-			state = relay.StateAbandoned
+			state = event.StateScheduled
+		case state == event.StateSending && slices.Contains(f.States, event.StateAbandoned):
+			state = event.StateAbandoned
 		}
 		states = append(states, state)
 	}
@@ -175,15 +175,15 @@ func shownStates(events []ops.Event, f relay.Filter) (states []relay.State) {
 }
 
 // matchingStates returns the states in which a repair with the list's filter can expect to find events.
-func matchingStates(shown []relay.State, list eventList, laterPage bool) []relay.State {
+func matchingStates(shown []event.State, list eventList, laterPage bool) []event.State {
 	f := list.filter
-	states := slices.DeleteFunc(slices.Clone(shown), func(s relay.State) bool {
-		return (s == relay.StateScheduled || s == sqlstore.StateAhead) && !slices.Contains(sqlstore.NotDueStates(f), s)
+	states := slices.DeleteFunc(slices.Clone(shown), func(s event.State) bool {
+		return (s == event.StateScheduled || s == sqlstore.StateAhead) && !slices.Contains(sqlstore.NotDueStates(f), s)
 	})
 	if paged := laterPage || list.NextCursor != nil; paged && len(f.States) > 0 {
 		return append(states, f.States...)
-	} else if paged && slices.Contains(shown, relay.StateNew) { // They may wait behind a dead event on another page.
-		return append(states, relay.StateDead)
+	} else if paged && slices.Contains(shown, event.StateNew) { // They may wait behind a dead event on another page.
+		return append(states, event.StateDead)
 	}
 	return states
 }
@@ -191,20 +191,20 @@ func matchingStates(shown []relay.State, list eventList, laterPage bool) []relay
 type repairLink struct{ Verb, URL string }
 
 // repairLinks returns the actions that apply to the events of f, given their states and whether they will be selected by id.
-func (s *Server) repairLinks(f relay.Filter, byID bool, states ...relay.State) (links []repairLink) {
-	offer := func(verb string, to ...relay.State) {
-		if slices.ContainsFunc(states, func(state relay.State) bool { return slices.Contains(to, state) }) {
+func (s *Server) repairLinks(f event.Filter, byID bool, states ...event.State) (links []repairLink) {
+	offer := func(verb string, to ...event.State) {
+		if slices.ContainsFunc(states, func(state event.State) bool { return slices.Contains(to, state) }) {
 			links = append(links, repairLink{verb, s.url("/actions/"+verb) + "?" + ops.FilterValues(f).Encode()})
 		}
 	}
-	retriable := []relay.State{relay.StateFailed, relay.StateDead, relay.StateAbandoned, relay.StateScheduled, sqlstore.StateAhead}
+	retriable := []event.State{event.StateFailed, event.StateDead, event.StateAbandoned, event.StateScheduled, sqlstore.StateAhead}
 	if byID {
-		retriable = append(retriable, relay.StateDiscarded)
+		retriable = append(retriable, event.StateDiscarded)
 	}
 	offer("retry", retriable...)
-	offer("discard", relay.StateDead, relay.StateAbandoned, relay.StateScheduled, sqlstore.StateAhead)
+	offer("discard", event.StateDead, event.StateAbandoned, event.StateScheduled, sqlstore.StateAhead)
 	if store.History.RuledOut(&s.Config.Config) == nil {
-		offer("replay", relay.StateSent)
+		offer("replay", event.StateSent)
 	}
 	return links
 }

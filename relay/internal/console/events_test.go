@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	tables "github.com/postrider/postrider/relay/internal/source/table"
@@ -120,7 +120,7 @@ func TestEventListOffersOnlyMappedFilters(t *testing.T) {
 	cfg := f.server.Config
 	table := cfg.Table()
 	table.Where = `{"aggregate_type": ["order"]}` // needs the store for mapped tables
-	foreign, err := tables.Open(t.Context(), drivers.Connect, relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Table: table, Claim: relay.ClaimLanes, Lanes: 1, ReadOnly: true})
+	foreign, err := tables.Open(t.Context(), drivers.Connect, event.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Table: table, Claim: event.ClaimLanes, Lanes: 1, ReadOnly: true})
 	f.must(err)
 	defer func() { _ = foreign.Close() }()
 	for _, queue := range []store.Queue{f.store, foreign} {

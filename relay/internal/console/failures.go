@@ -3,7 +3,7 @@ package console
 import (
 	"net/http"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -15,10 +15,10 @@ func init() {
 }
 
 // failureTabs holds the count of each tab, or nil if it is unknown. A page counts its own from what it lists.
-type failureTabs struct{ Events, DeadLetters *relay.Count }
+type failureTabs struct{ Events, DeadLetters *event.Count }
 
-func addCounts(a, b relay.Count) relay.Count {
-	return relay.Count{Value: a.Value + b.Value, Exact: a.Exact && b.Exact}
+func addCounts(a, b event.Count) event.Count {
+	return event.Count{Value: a.Value + b.Value, Exact: a.Exact && b.Exact}
 }
 
 type failuresPage struct {
@@ -31,7 +31,7 @@ func (s *Server) showFailures(r *http.Request) (failuresPage, error) {
 	if err != nil {
 		return failuresPage{}, err
 	}
-	events := relay.Count{Exact: failures.CausesComplete}
+	events := event.Count{Exact: failures.CausesComplete}
 	for _, c := range failures.Causes {
 		events = addCounts(events, addCounts(c.Failed, c.Dead))
 	}

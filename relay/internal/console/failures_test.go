@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -37,7 +37,7 @@ func TestFailureLinksSelectTheirGroup(t *testing.T) {
 	require.Len(t, list.Causes, 3)
 	require.Len(t, list.Keys, 3)
 	require.Equal(t, "head", list.Keys[0].Head.EventID)
-	require.Equal(t, relay.Count{Value: 2, Exact: true}, list.Keys[0].Waiting)
+	require.Equal(t, event.Count{Value: 2, Exact: true}, list.Keys[0].Waiting)
 
 	f.role = Viewer
 	f.get("/failures").want(200).without("/actions/")
@@ -73,7 +73,7 @@ func TestSizeLimitsAreSeparateCauses(t *testing.T) {
 
 func TestSkippedEventWithoutAnErrorHasNoFilterAndBlocksNoKey(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, func(o *Options) { o.Config.Relay.Retry.OnDead = relay.OnDeadSkip })
+	f := newFixture(t, func(o *Options) { o.Config.Relay.Retry.OnDead = event.OnDeadSkip })
 	f.insert("e1", columns{"status": "DEAD"})
 	f.get("/failures").want(200, "No error recorded", "No keys are blocked", "/event?id=e1").without("/actions/")
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
@@ -61,7 +61,7 @@ func newFixture(t *testing.T, configure ...func(*Options)) *fixture {
 	}
 	o.Config = store.NewTarget(&o.Config.Config) // A change may have named the brokers.
 	cfg := o.Config
-	f.store, err = sqlite.Open(t.Context(), relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name,
+	f.store, err = sqlite.Open(t.Context(), event.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name,
 		Table: cfg.Table(), Claim: cfg.Relay.Claim, Lanes: int32(cfg.Relay.Lanes), OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout})
 	f.must(err)
 	t.Cleanup(func() { _ = f.store.Close() })

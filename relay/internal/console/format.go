@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func (s *Server) templateFuncs(l locale, canOperate bool) template.FuncMap {
@@ -98,7 +98,7 @@ func formatNumber(v any) string {
 	switch n := indirect(v).(type) {
 	case nil:
 		return noValue
-	case relay.Count:
+	case event.Count:
 		if n.Exact {
 			return formatNumber(n.Value)
 		}

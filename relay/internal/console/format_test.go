@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestValuesAreFormattedForReading(t *testing.T) {
@@ -14,7 +14,7 @@ func TestValuesAreFormattedForReading(t *testing.T) {
 		{formatNumber(999), "999"},
 		{formatNumber(-123456), "-123,456"},
 		{formatNumber(1234567.26), "1,234,567.3"},
-		{formatNumber(relay.Count{Value: 10000}), "10,000+"},
+		{formatNumber(event.Count{Value: 10000}), "10,000+"},
 		{formatNumber((*int64)(nil)), noValue},
 		{formatBytes(1536), "1.5 KiB"},
 		{english.formatDuration(0), "0 s"},

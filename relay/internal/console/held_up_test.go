@@ -9,14 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 )
 
 func newRunningFixture(t *testing.T) deadLetterFixture {
 	f := newDeadLetterFixture(t)
-	f.relay, f.server.Config.Relay.Claim = condition.Condition{Phase: condition.Running, Engine: relay.Status{Active: true}}, "rows" // No relay owns lanes here.
+	f.relay, f.server.Config.Relay.Claim = condition.Condition{Phase: condition.Running, Engine: event.Status{Active: true}}, "rows" // No relay owns lanes here.
 	return f
 }
 

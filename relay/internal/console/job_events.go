@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
@@ -58,7 +58,7 @@ func (s *Server) countRows(ctx context.Context, j *job) ([]stateCount, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := b.Store.List(ctx, relay.Filter{EventIDs: j.EventIDs, Limit: len(j.EventIDs)})
+	rows, err := b.Store.List(ctx, event.Filter{EventIDs: j.EventIDs, Limit: len(j.EventIDs)})
 	if err != nil {
 		return nil, err
 	}
@@ -68,9 +68,9 @@ func (s *Server) countRows(ctx context.Context, j *job) ([]stateCount, error) {
 		switch row := &rows[i]; {
 		case row.Discarded:
 			discarded++
-		case row.State == relay.StateDead:
+		case row.State == event.StateDead:
 			dead = append(dead, row.ID)
-		case row.State == relay.StateSent:
+		case row.State == event.StateSent:
 			sent++
 		default:
 			waiting = append(waiting, row.ID)

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 )
@@ -34,7 +34,7 @@ func TestOverview_TextsAreEscapedForViewersAndHiddenFromOthers(t *testing.T) {
 	const text = `private<img src=x>`
 	f := newFixture(t, func(o *Options) { o.Config.Relay.Name = "private-relay" })
 	f.relay = condition.Condition{Phase: condition.Waiting, Server: condition.Kafka, Cause: errors.New(text), Source: condition.Source{Trouble: text},
-		Engine: relay.Status{StandbyFor: text, DatabaseTrouble: text, Unmarked: 1, UnmarkedDetail: text}}
+		Engine: event.Status{StandbyFor: text, DatabaseTrouble: text, Unmarked: 1, UnmarkedDetail: text}}
 	f.insert("private-id", columns{"status": "DEAD", "last_error": text})
 	f.awaitOverview(func(v *overview.Overview) bool {
 		return v.Backlog.Value != nil && v.Doctor.Value != nil && v.Kafka.State == overview.Failed
@@ -64,7 +64,7 @@ func TestOverview_ShowsNoCountsWhileTheTableCannotBeRead(t *testing.T) {
 
 func TestOverview_SaysWhatAHealthyVerdictHasNotChecked(t *testing.T) {
 	f := newDeadLetterFixture(t)
-	f.relay, f.server.Config.Relay.Claim = condition.Condition{Phase: condition.Running, Engine: relay.Status{Active: true}}, "rows" // No relay owns lanes here.
+	f.relay, f.server.Config.Relay.Claim = condition.Condition{Phase: condition.Running, Engine: event.Status{Active: true}}, "rows" // No relay owns lanes here.
 	const consumers, deadLetters = "their consumers is incomplete", "Dead letters are checked only"
 	healthy := func(state string) {
 		f.awaitOverview(func(v *overview.Overview) bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
@@ -36,7 +36,7 @@ func (d *Demo) openConsole(ctx context.Context) error {
 	}
 	listener, err := api.Listen(ctx, d.o.Listen, d.metrics, d.o.Logger)
 	if err != nil {
-		if setup := relay.AsSetup(err); setup != nil {
+		if setup := event.AsSetup(err); setup != nil {
 			setup.Thing, setup.Fix = "--listen "+d.o.Listen, "use a free host:port, or omit the flag"
 		}
 		return err

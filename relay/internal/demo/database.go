@@ -10,7 +10,7 @@ import (
 	_ "modernc.org/sqlite" // the driver "sqlite"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/schema"
@@ -55,9 +55,9 @@ func databaseURL(path string) string {
 }
 
 // ownTable is the layout that schema.Apply makes.
-func ownTable() relay.Table {
+func ownTable() event.Table {
 	own := mapping.Presets["postrider"]
-	return relay.Table{Name: own.Name, Own: true, Columns: own.Columns, States: own.States}
+	return event.Table{Name: own.Name, Own: true, Columns: own.Columns, States: own.States}
 }
 
 // inTx runs work in a transaction that commits when work returns nil and rolls back otherwise.

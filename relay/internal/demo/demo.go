@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/demo/broker"
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/observe/hooks"
@@ -91,7 +92,7 @@ type Demo struct {
 	reader    *sql.DB // looks at the order service's file without waiting for its transactions
 	book      *book
 	shop      *shop
-	relay     *relay.Relay
+	relay     *engine.Relay
 	admin     *sqlite.Store
 	recorder  *recorder
 	consumers []*consumer
@@ -197,7 +198,7 @@ const lanes = 16
 
 // openRelay starts the real relay over the real store and sink, as `postrider run` composes them.
 func (d *Demo) openRelay(ctx context.Context) error {
-	o := relay.StoreOptions{URL: databaseURL(d.ordersPath()), Name: outboxName, Relay: outboxName, Table: ownTable(), Claim: relay.ClaimLanes, Lanes: lanes}
+	o := event.StoreOptions{URL: databaseURL(d.ordersPath()), Name: outboxName, Relay: outboxName, Table: ownTable(), Claim: event.ClaimLanes, Lanes: lanes}
 	queue, err := sqlite.Open(ctx, o)
 	if err != nil {
 		return fmt.Errorf("open the outbox: %w", err)
@@ -219,8 +220,8 @@ func (d *Demo) openRelay(ctx context.Context) error {
 		_ = queue.Close()
 		return err
 	}
-	ro := relay.Options{
-		Name: outboxName, Store: queue, Claim: relay.ClaimLanes, Lanes: p.Group, LaneCount: lanes, SpreadFrom: relay.SpreadFrom,
+	ro := engine.Options{
+		Name: outboxName, Store: queue, Claim: event.ClaimLanes, Lanes: p.Group, LaneCount: lanes, SpreadFrom: engine.SpreadFrom,
 		Router:       cfg.Router(),
 		Hooks:        hooks.Set{Hooks: d.metrics, Observers: []hooks.Observer{d.traffic}},
 		DrainTimeout: 3 * time.Second,
@@ -229,7 +230,7 @@ func (d *Demo) openRelay(ctx context.Context) error {
 	for _, flow := range p.Flows {
 		ro.Flows = append(ro.Flows, flow)
 	}
-	d.relay = relay.New(ro)
+	d.relay = engine.New(ro)
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	ended := d.spawn(func() error {
 		if err := d.relay.Run(running); err != nil {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -114,7 +114,7 @@ func (d *Demo) readLedger(ctx context.Context, e *Evidence) (err error) {
 
 func (d *Demo) readRows(ctx context.Context, e *Evidence) error {
 	return db.ReadRows(ctx, d.reader, `SELECT event_id, status, last_error FROM outbox_events WHERE status <> 'SENT'`, func(row [][]byte) error {
-		e.Rows[string(row[0])] = Row{State: relay.State(row[1]), LastError: string(row[2])}
+		e.Rows[string(row[0])] = Row{State: event.State(row[1]), LastError: string(row[2])}
 		return nil
 	})
 }

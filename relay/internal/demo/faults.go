@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // faults remembers what was done to the demo, for the story that the view tells.
@@ -106,7 +106,7 @@ func (d *Demo) Repair(ctx context.Context) error {
 	for i, row := range rows {
 		ids[i] = row.ID
 	}
-	if _, _, err := d.admin.SQL().RetryTo(ctx, relay.Filter{EventIDs: ids}, topicName, false); err != nil {
+	if _, _, err := d.admin.SQL().RetryTo(ctx, event.Filter{EventIDs: ids}, topicName, false); err != nil {
 		return fmt.Errorf("retry events: %w", err)
 	}
 	d.relay.Wake()
@@ -124,7 +124,7 @@ func (d *Demo) Discard(ctx context.Context) error {
 	for i, row := range rows {
 		ids[i] = row.ID
 	}
-	if _, _, err := d.admin.Discard(ctx, relay.Filter{EventIDs: ids}, "discarded in the demo", false); err != nil {
+	if _, _, err := d.admin.Discard(ctx, event.Filter{EventIDs: ids}, "discarded in the demo", false); err != nil {
 		return fmt.Errorf("discard events: %w", err)
 	}
 	d.relay.Wake()

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -70,7 +70,7 @@ func clientOptions(addr, id string) []kgo.Opt {
 
 func newRecorder(addr string, b *book, first func()) (*recorder, error) {
 	client, err := kgo.NewClient(append(clientOptions(addr, "recorder"),
-		kgo.ConsumeRegex(), kgo.ConsumeTopics(`^[^_]`), kgo.ConsumeExcludeTopics(regexp.QuoteMeta(relay.ControlTopic(outboxName))), // topics that begin with _ are Kafka's own
+		kgo.ConsumeRegex(), kgo.ConsumeTopics(`^[^_]`), kgo.ConsumeExcludeTopics(regexp.QuoteMeta(event.ControlTopic(outboxName))), // topics that begin with _ are Kafka's own
 		kgo.MetadataMaxAge(10*time.Second), // finds a topic that nobody expected
 	)...)
 	if err != nil {
@@ -156,7 +156,7 @@ func (r *recorder) ends(ctx context.Context) (map[topicPartition]int64, error) {
 	}
 	ends := map[topicPartition]int64{}
 	listed.Each(func(o kadm.ListedOffset) {
-		if !strings.HasPrefix(o.Topic, "_") && o.Topic != relay.ControlTopic(outboxName) {
+		if !strings.HasPrefix(o.Topic, "_") && o.Topic != event.ControlTopic(outboxName) {
 			ends[topicPartition{o.Topic, o.Partition}] = o.Offset
 		}
 		if o.Err != nil {

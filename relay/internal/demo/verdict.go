@@ -1,6 +1,6 @@
 package demo
 
-import "github.com/postrider/postrider/relay/internal/engine"
+import "github.com/postrider/postrider/relay/internal/event"
 
 // Entry is one committed event by the ledger, which the order service wrote in its own transaction.
 type Entry struct {
@@ -24,7 +24,7 @@ type Record struct {
 
 // Row is an outbox row that is not SENT.
 type Row struct {
-	State     relay.State
+	State     event.State
 	LastError string
 }
 
@@ -97,9 +97,9 @@ func Judge(e Evidence) Verdict {
 // absent judges a committed event that is not in Kafka by its row; the zero Row is none, or SENT.
 func (v *Verdict) absent(row Row) {
 	switch {
-	case row.State == relay.StateNew || row.State == relay.StateSending || row.State == relay.StateFailed:
+	case row.State == event.StateNew || row.State == event.StateSending || row.State == event.StateFailed:
 		v.Waiting++
-	case row.State == relay.StateDead && row.LastError != "":
+	case row.State == event.StateDead && row.LastError != "":
 		v.Dead++
 	default:
 		v.Missing++

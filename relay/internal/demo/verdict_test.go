@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // kept is a run that kept every promise: two keys, three events, all delivered and applied.
@@ -36,15 +36,15 @@ func TestJudge_SeesEachDefect(t *testing.T) {
 			func(v *Verdict) { v.Delivered, v.Missing = 2, 1 },
 		},
 		"a dead event without a reason is as good as gone": {
-			func(e *Evidence) { e.Records = e.Records[:2]; e.Rows["b1"] = Row{State: relay.StateDead} },
+			func(e *Evidence) { e.Records = e.Records[:2]; e.Rows["b1"] = Row{State: event.StateDead} },
 			func(v *Verdict) { v.Delivered, v.Missing = 2, 1 },
 		},
 		"a dead event with its reason is not missing": {
-			func(e *Evidence) { e.Records = e.Records[:2]; e.Rows["b1"] = Row{relay.StateDead, "[permanent] why"} },
+			func(e *Evidence) { e.Records = e.Records[:2]; e.Rows["b1"] = Row{event.StateDead, "[permanent] why"} },
 			func(v *Verdict) { v.Delivered, v.Dead = 2, 1 },
 		},
 		"an event that waits is not missing": {
-			func(e *Evidence) { e.Records = e.Records[:2]; e.Rows["b1"] = Row{State: relay.StateFailed} },
+			func(e *Evidence) { e.Records = e.Records[:2]; e.Rows["b1"] = Row{State: event.StateFailed} },
 			func(v *Verdict) { v.Delivered, v.Waiting = 2, 1 },
 		},
 		"a record of a transaction that rolled back": {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -27,12 +27,12 @@ const (
 	startAgain = "start postrider dev again, so that it can ask about this database"
 )
 
-var errOtherRelay = &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox table", Reason: "another relay is running on it",
+var errOtherRelay = &event.SetupError{Kind: event.SetupConflict, Thing: "outbox table", Reason: "another relay is running on it",
 	Fix: useAnother + "\nif that relay is your own and needs only a broker, run: postrider dev --no-relay"}
 
-var errLogOnly = &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox table", Reason: "belongs to a relay in log-only mode", Fix: useAnother}
+var errLogOnly = &event.SetupError{Kind: event.SetupConflict, Thing: "outbox table", Reason: "belongs to a relay in log-only mode", Fix: useAnother}
 
-var errOtherServer = &relay.SetupError{Kind: relay.SetupConflict, Thing: "database", Reason: "another server now answers at its address", Fix: startAgain}
+var errOtherServer = &event.SetupError{Kind: event.SetupConflict, Thing: "database", Reason: "another server now answers at its address", Fix: startAgain}
 
 // Findings describe a database about which dev must ask.
 type Findings struct {
@@ -41,8 +41,8 @@ type Findings struct {
 	Database string // It has no password.
 	Table    string
 	Exists   bool // The outbox table does, and so the counts apply.
-	Rows     relay.Count
-	relay.Counts
+	Rows     event.Count
+	event.Counts
 }
 
 // takeDatabase changes nothing until it knows, or has been told, that the database is for development.
@@ -105,9 +105,9 @@ func (s *session) inspect(ctx context.Context, starting bool) (found Findings, e
 	}
 	s.place = here
 	box, err := store.Open(ctx, s.at.Config, store.Read)
-	if setup := relay.AsSetup(err); starting && setup != nil && setup.Kind == relay.SetupNotFound {
+	if setup := event.AsSetup(err); starting && setup != nil && setup.Kind == event.SetupNotFound {
 		if !s.at.Config.Table().Own {
-			return found, &relay.SetupError{Kind: setup.Kind, Thing: setup.Thing, Reason: setup.Reason, Err: err,
+			return found, &event.SetupError{Kind: setup.Kind, Thing: setup.Thing, Reason: setup.Reason, Err: err,
 				Fix: "postrider dev does not create a mapped table; run your migrations on a development database, and pass that with --database-url"}
 		}
 		found.Reason, err = s.judgeWithoutTable(ctx, pool)
@@ -190,7 +190,7 @@ func (f *Findings) count(ctx context.Context, box store.Outbox) error {
 	if err != nil {
 		return fmt.Errorf("count the outbox table's rows: %w", err)
 	}
-	f.Exists, f.Rows = true, relay.Count{Value: min(rows[0].Int(0), countBound), Exact: rows[0].Int(0) <= countBound}
+	f.Exists, f.Rows = true, event.Count{Value: min(rows[0].Int(0), countBound), Exact: rows[0].Int(0) <= countBound}
 	f.Counts, err = box.Counts(ctx, countBound)
 	return err
 }

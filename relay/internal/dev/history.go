@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -94,7 +94,7 @@ func (s *session) sentByAnother(ctx context.Context, box store.Outbox, past usag
 	return !recorded && !s.brokerHas(ctx, box, row.ID), nil
 }
 
-func witnessOf(row relay.EventRow) position.Witness {
+func witnessOf(row event.EventRow) position.Witness {
 	if row.Row == "" {
 		return position.Witness{}
 	}
@@ -102,12 +102,12 @@ func witnessOf(row relay.EventRow) position.Witness {
 }
 
 // newestSent returns the zero value if no row is sent. Only the time is bounded, since a backlog may hide the sent rows.
-func newestSent(ctx context.Context, box store.Outbox) (relay.EventRow, error) {
+func newestSent(ctx context.Context, box store.Outbox) (event.EventRow, error) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	page, err := box.Queue().SQL().Browse(ctx, relay.Filter{States: []relay.State{relay.StateSent}, Limit: 1}, sqlstore.Window{Rows: math.MaxInt32})
+	page, err := box.Queue().SQL().Browse(ctx, event.Filter{States: []event.State{event.StateSent}, Limit: 1}, sqlstore.Window{Rows: math.MaxInt32})
 	if len(page.Rows) == 0 {
-		return relay.EventRow{}, err
+		return event.EventRow{}, err
 	}
 	return page.Rows[0], err
 }

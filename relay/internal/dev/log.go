@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -108,7 +108,7 @@ func (h lineHandler) Handle(_ context.Context, r slog.Record) error {
 				text += "; " + value
 			}
 		case "class": // Only an event's failure has one. The feed shows those that cost an attempt.
-			if r.Level == slog.LevelError || value == string(relay.ClassRetriable) {
+			if r.Level == slog.LevelError || value == string(event.ClassRetriable) {
 				return nil
 			}
 		default:

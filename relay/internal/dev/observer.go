@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -17,22 +17,22 @@ type observer struct {
 	ready    func()
 }
 
-func (h observer) Sent(e *relay.Event, r relay.Receipt, _, _ time.Duration) {
+func (h observer) Sent(e *event.Event, r event.Receipt, _, _ time.Duration) {
 	h.sent.Store(true)
 	h.feed.add(&h.feed.published, func() string {
 		return fmt.Sprintf("published %s to %s, partition %d, offset %d", describe(e), r.Topic, r.Partition, r.Offset)
 	})
 }
 
-func (h observer) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
-	if next != relay.StateNew { // Otherwise it only waits, as behind a failed event.
+func (h observer) Failed(e *event.Event, f *event.Failure, next event.State) {
+	if next != event.StateNew { // Otherwise it only waits, as behind a failed event.
 		h.feed.add(&h.feed.failed, func() string {
 			return fmt.Sprintf("failed    %s is %s: %s", describe(e), next, f.Text) + h.remedy(e, f)
 		})
 	}
 }
 
-func (h observer) remedy(e *relay.Event, f *relay.Failure) string {
+func (h observer) remedy(e *event.Event, f *event.Failure) string {
 	if f.Hint == "" {
 		return ""
 	}
@@ -46,7 +46,7 @@ func (h observer) LanesOwned(n int) {
 	}
 }
 
-func describe(e *relay.Event) string {
+func describe(e *event.Event) string {
 	if e.Type == "" {
 		return fmt.Sprintf("%.200s", e.ID)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/devlink"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -49,7 +49,7 @@ func (s *session) relay(ctx context.Context) error {
 	err := devlink.Run(running, app.Options{Config: &cfg.Config, Logger: logger, Version: s.Version, Revision: s.Revision}, devlink.Observer{
 		SignIn:    func(token string) { s.at.Console = "http://" + cfg.HTTP.Listen + "/sign-in?token=" + token },
 		Supervise: v.supervise,
-		Admit:     func(ctx context.Context, opened relay.Store) error { return s.pin.Hold(ctx, opened) },
+		Admit:     func(ctx context.Context, opened event.Store) error { return s.pin.Hold(ctx, opened) },
 		Events:    events,
 		Lanes:     events.LanesOwned,
 		Standby:   func() { stop(errOtherRelay) },
@@ -119,13 +119,13 @@ func (v *supervisor) runEngine(ctx context.Context, engine func(context.Context)
 func (v *supervisor) awaitTable(ctx context.Context, trouble *lastingError) error {
 	for passed := false; task.Sleep(ctx, watchInterval); {
 		found, err := v.inspect(ctx, false)
-		switch setup := relay.AsSetup(err); {
+		switch setup := event.AsSetup(err); {
 		case errors.Is(err, errOtherServer), errors.Is(err, errOtherRelay), errors.Is(err, errLogOnly):
 			return err
-		case setup != nil && setup.Kind == relay.SetupNotFound && v.ownsDatabase():
+		case setup != nil && setup.Kind == event.SetupNotFound && v.ownsDatabase():
 			err = cmp.Or(v.CreateTables(ctx, v.loaded), err)
 		case err == nil && found.Reason != "":
-			return &relay.SetupError{Kind: relay.SetupConflict, Thing: "database", Reason: "is back, but may not be for development. " + found.Reason, Fix: startAgain}
+			return &event.SetupError{Kind: event.SetupConflict, Thing: "database", Reason: "is back, but may not be for development. " + found.Reason, Fix: startAgain}
 		case err == nil && passed: // The first look may have come in the middle of a migration.
 			if err = v.bind(ctx); err == nil || errors.Is(err, errOtherServer) {
 				return err
@@ -147,9 +147,9 @@ type lastingError struct {
 
 // explain shows an error once it has lasted, unless the line about the pause already covers it.
 func (v *supervisor) explain(trouble *lastingError, err error) {
-	setup := relay.AsSetup(err)
+	setup := event.AsSetup(err)
 	switch {
-	case err == nil, errors.Is(err, store.ErrPinBroken), setup != nil && (setup.Kind == relay.SetupNotFound || setup.Kind == relay.SetupUnreachable):
+	case err == nil, errors.Is(err, store.ErrPinBroken), setup != nil && (setup.Kind == event.SetupNotFound || setup.Kind == event.SetupUnreachable):
 		*trouble = lastingError{}
 	case err.Error() != trouble.text:
 		*trouble = lastingError{text: err.Error(), since: time.Now()}

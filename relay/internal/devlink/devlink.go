@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Marker begins the configuration file that dev writes. It is stored, so it must not change.
@@ -26,11 +26,11 @@ type Observer struct {
 	// Supervise replaces the loop that restarts a failed engine. The console keeps running between the calls of engine.
 	Supervise func(ctx context.Context, engine func(context.Context) error) error
 	// Admit is called each time that the relay has opened the table, before it reads any event.
-	Admit func(context.Context, relay.Store) error
+	Admit func(context.Context, event.Store) error
 	// Events hears what becomes of each event.
 	Events interface {
-		Sent(e *relay.Event, r relay.Receipt, commitToAck, sendToAck time.Duration)
-		Failed(*relay.Event, *relay.Failure, relay.State)
+		Sent(e *event.Event, r event.Receipt, commitToAck, sendToAck time.Duration)
+		Failed(*event.Event, *event.Failure, event.State)
 	}
 	// Lanes hears how many lanes the relay has.
 	Lanes func(owned int)

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
@@ -10,14 +10,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
 // quietStore does not report blocking rows from Fetch, which would hide a relay that has forgotten one.
 type quietStore struct{ *relaytest.FakeStore }
 
-func (s quietStore) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (s quietStore) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	got, err := s.FakeStore.Fetch(ctx, f)
 	got.Doubts = nil
 	return got, err
@@ -25,9 +25,9 @@ func (s quietStore) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, er
 
 // failFirst commits K-1, which fails once and is due again in ten minutes, and returns the running relay.
 func (r *rig) failFirst() *life {
-	r.wrap = func(s *relaytest.FakeStore) relay.Store { return quietStore{s} }
-	r.opts.Retry = relay.Backoff{Initial: 10 * time.Minute}
-	r.refuse(func(id string) *relay.Failure {
+	r.wrap = func(s *relaytest.FakeStore) event.Store { return quietStore{s} }
+	r.opts.Retry = event.Backoff{Initial: 10 * time.Minute}
+	r.refuse(func(id string) *event.Failure {
 		if id == "K-1" && time.Since(r.start) < time.Minute {
 			return retriable()
 		}
@@ -36,7 +36,7 @@ func (r *rig) failFirst() *life {
 	r.commit("K-1")
 	l := r.run()
 	time.Sleep(30 * time.Second)
-	require.Equal(r, relay.StateFailed, r.state("K-1").State)
+	require.Equal(r, event.StateFailed, r.state("K-1").State)
 	return l
 }
 
@@ -84,7 +84,7 @@ type overtakenStore struct {
 	afterRead func()
 }
 
-func (s overtakenStore) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (s overtakenStore) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	got, err := s.FakeStore.Fetch(ctx, f)
 	if len(got.Events) > 0 && got.Events[0].ID == "A-1" {
 		s.afterRead()
@@ -97,9 +97,9 @@ func TestRelay_RowThatFailsElsewhereJustAfterAReadKeepsItsPlace(t *testing.T) {
 		edit relaytest.Edit
 		want []string
 	}{
-		"due":     {relaytest.Edit{State: new(relay.StateFailed), DueIn: new(-time.Second)}, []string{"K-1", "K-2", "K-3"}},
-		"not due": {relaytest.Edit{State: new(relay.StateFailed), DueIn: new(time.Hour)}, []string{"K-1"}},
-		"dead":    {relaytest.Edit{State: new(relay.StateDead)}, []string{"K-1"}},
+		"due":     {relaytest.Edit{State: new(event.StateFailed), DueIn: new(-time.Second)}, []string{"K-1", "K-2", "K-3"}},
+		"not due": {relaytest.Edit{State: new(event.StateFailed), DueIn: new(time.Hour)}, []string{"K-1"}},
+		"dead":    {relaytest.Edit{State: new(event.StateDead)}, []string{"K-1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtual(t, 1, func(t *testing.T, r *rig) {
@@ -107,11 +107,11 @@ func TestRelay_RowThatFailsElsewhereJustAfterAReadKeepsItsPlace(t *testing.T) {
 					r.commit("K-1", "K-2", "K-3")
 					r.db.Edit("K-2", c.edit)
 				})
-				r.wrap = func(s *relaytest.FakeStore) relay.Store { return overtakenStore{s, write} }
+				r.wrap = func(s *relaytest.FakeStore) event.Store { return overtakenStore{s, write} }
 				l := r.run()
 				time.Sleep(time.Minute)
 				r.commit("A-1") // A retry that the relay did not expect makes it search for blocking rows.
-				r.db.Edit("A-1", relaytest.Edit{State: new(relay.StateFailed), DueIn: new(-time.Second)})
+				r.db.Edit("A-1", relaytest.Edit{State: new(event.StateFailed), DueIn: new(-time.Second)})
 				time.Sleep(time.Minute)
 				r.end(l)
 				require.Equal(t, c.want, r.ofKey("t", "K"))

@@ -1,16 +1,17 @@
-package relay
+package engine
 
 import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share/budget"
 )
 
 func TestBudget_EventIsReleasedOnce(t *testing.T) {
 	t.Parallel()
-	b, e := budget.New(budget.Amount{Events: 3, Bytes: 1 << 20}), &tracked{Event: &Event{Payload: make([]byte, 1000)}}
+	b, e := budget.New(budget.Amount{Events: 3, Bytes: 1 << 20}), &tracked{Event: &event.Event{Payload: make([]byte, 1000)}}
 	b.Acquire(amountOf([]*tracked{e}))
 	require.Equal(t, budget.Amount{Events: 1, Bytes: e.Size()}, b.Used())
 	b.Release(e.takeShare())
@@ -18,12 +19,14 @@ func TestBudget_EventIsReleasedOnce(t *testing.T) {
 	require.Zero(t, b.Used())
 }
 
-type transactionalSink struct{ Sink }
+type transactionalSink struct{ event.Sink }
 
 func (transactionalSink) Transactional() bool { return true }
 
 func TestBudget_AtLeastOnceRisksThreeBatchesWithAnyNumberOfFlows(t *testing.T) {
-	inFlight := func(s Sink) int { return New(Options{Batch: 10, Flows: []Sink{s, s, s}}).budget.Limit().Events }
-	require.Equal(t, 30, inFlight(struct{ Sink }{}))
+	inFlight := func(s event.Sink) int {
+		return New(Options{Batch: 10, Flows: []event.Sink{s, s, s}}).budget.Limit().Events
+	}
+	require.Equal(t, 30, inFlight(struct{ event.Sink }{}))
 	require.Equal(t, 60, inFlight(transactionalSink{}))
 }

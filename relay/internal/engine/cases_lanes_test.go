@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -64,7 +64,7 @@ func TestCase_C06(t *testing.T) {
 				r.opts.ClaimTimeout, r.store.ClaimTimeout = 30*time.Second, 30*time.Second
 				r.sink.Latency = func(string, int32) time.Duration { return 20 * time.Second }
 				var tries atomic.Int64
-				r.refuse(func(id string) *relay.Failure {
+				r.refuse(func(id string) *event.Failure {
 					if id != "K-1" {
 						return nil
 					}
@@ -73,7 +73,7 @@ func TestCase_C06(t *testing.T) {
 					}
 					return nil
 				})
-				r.opts.Retry = relay.Backoff{Initial: 10 * time.Second}
+				r.opts.Retry = event.Backoff{Initial: 10 * time.Second}
 				ls := r.runAll()
 				r.commit("K-1", "L-1", "M-1")
 				time.Sleep(25 * time.Second)
@@ -91,7 +91,7 @@ func TestCase_C06(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					r := newRig(t, 2)
-					r.opts.Claim, r.relays = relay.ClaimRows, 2
+					r.opts.Claim, r.relays = event.ClaimRows, 2
 					clocks(t, r)
 				})
 			})
@@ -194,7 +194,7 @@ func TestCase_O02_RowsGiveOrderUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 8)
-		r.opts.Claim, r.relays = relay.ClaimRows, 3
+		r.opts.Claim, r.relays = event.ClaimRows, 3
 		ls, rows, keys := o02(r)
 		wrong := 0
 		for _, key := range keys {

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"errors"
@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -51,7 +51,7 @@ func everyWay(t *testing.T, partitions int32, f func(t *testing.T, r *rig)) {
 // restart in the middle changes nothing.
 func TestCase_O01(t *testing.T) {
 	everyWay(t, 1, func(t *testing.T, r *rig) {
-		r.refuse(func(id string) *relay.Failure {
+		r.refuse(func(id string) *event.Failure {
 			if id == "K-1" && time.Since(r.start) < 10*time.Second {
 				return retriable()
 			}
@@ -79,11 +79,11 @@ func TestCase_O01(t *testing.T) {
 
 // TestCase_O01_Dead: what follows a head that is given up is a matter of policy.
 func TestCase_O01_Dead(t *testing.T) {
-	for _, policy := range []string{relay.OnDeadHold, relay.OnDeadSkip} {
+	for _, policy := range []string{event.OnDeadHold, event.OnDeadSkip} {
 		t.Run(policy, func(t *testing.T) {
 			everyWay(t, 1, func(t *testing.T, r *rig) {
 				r.opts.OnDead = policy
-				r.refuse(func(id string) *relay.Failure {
+				r.refuse(func(id string) *event.Failure {
 					if id == "K-1" {
 						return permanent()
 					}
@@ -92,7 +92,7 @@ func TestCase_O01_Dead(t *testing.T) {
 				ls := r.runAll()
 				r.commit("K-1", "K-2", "L-1", "K-3")
 				time.Sleep(5 * time.Second)
-				if policy == relay.OnDeadSkip {
+				if policy == event.OnDeadSkip {
 					require.Equal(t, []string{"K-2", "K-3"}, r.ofKey("t", "K"))
 					require.Len(t, r.arrived("t"), 3)
 					r.end(ls...)
@@ -118,7 +118,7 @@ func TestCase_O03(t *testing.T) {
 	everyWay(t, 1, func(t *testing.T, r *rig) {
 		var limit atomic.Bool
 		limit.Store(true)
-		r.sink.Check = func(rec *relay.Record) *relay.Failure {
+		r.sink.Check = func(rec *event.Record) *event.Failure {
 			if limit.Load() && eventID(rec) == "K-1" {
 				return permanent()
 			}
@@ -128,8 +128,8 @@ func TestCase_O03(t *testing.T) {
 		r.commit("K-1", "K-2", "K-3")
 		time.Sleep(5 * time.Second)
 		require.Empty(t, r.arrived("t"))
-		require.Equal(t, relay.StateDead, r.state("K-1").State)
-		require.Equal(t, relay.StateNew, r.state("K-2").State)
+		require.Equal(t, event.StateDead, r.state("K-1").State)
+		require.Equal(t, event.StateNew, r.state("K-2").State)
 		limit.Store(false)
 		r.retry("K-1")
 		time.Sleep(5 * time.Second)
@@ -142,7 +142,7 @@ func TestCase_O03(t *testing.T) {
 func TestCase_P01(t *testing.T) {
 	everyWay(t, 1, func(t *testing.T, r *rig) {
 		var tries atomic.Int64
-		r.refuse(func(id string) *relay.Failure {
+		r.refuse(func(id string) *event.Failure {
 			if id == "big-1" {
 				tries.Add(1)
 				return permanent()
@@ -153,7 +153,7 @@ func TestCase_P01(t *testing.T) {
 		r.commit(append(append(many("a", 50, "k", "l", "m"), "big-1"), many("b", 50, "k", "l", "m")...)...)
 		time.Sleep(time.Minute)
 		require.Len(t, r.arrived("t"), 100)
-		require.Equal(t, relay.StateDead, r.state("big-1").State)
+		require.Equal(t, event.StateDead, r.state("big-1").State)
 		require.Equal(t, 1, r.state("big-1").Attempts)
 		require.Equal(t, "[permanent] MESSAGE_TOO_LARGE: too large", r.state("big-1").LastError)
 		require.EqualValues(t, 1, tries.Load())
@@ -168,7 +168,7 @@ func TestCase_P08(t *testing.T) {
 	kinds := map[string]func(r *rig){
 		"silent": func(r *rig) { r.sink.Silence = r.silentUntil("", outage) },
 		"refused at once": func(r *rig) {
-			r.sink.Check = func(*relay.Record) *relay.Failure {
+			r.sink.Check = func(*event.Record) *event.Failure {
 				if time.Since(r.start) < outage {
 					return unavailable()
 				}
@@ -177,7 +177,7 @@ func TestCase_P08(t *testing.T) {
 		},
 		"fails late": func(r *rig) {
 			r.sink.Latency = func(string, int32) time.Duration { return min(time.Minute, max(0, outage-time.Since(r.start))) }
-			r.refuse(func(string) *relay.Failure {
+			r.refuse(func(string) *event.Failure {
 				if time.Since(r.start) < outage {
 					return unavailable()
 				}
@@ -185,9 +185,9 @@ func TestCase_P08(t *testing.T) {
 			})
 		},
 		"no rights": func(r *rig) {
-			r.refuse(func(string) *relay.Failure {
+			r.refuse(func(string) *event.Failure {
 				if time.Since(r.start) < outage-10*time.Second {
-					return &relay.Failure{Class: relay.ClassRelay, Code: "CLUSTER_AUTHORIZATION_FAILED", Text: "no"}
+					return &event.Failure{Class: event.ClassRelay, Code: "CLUSTER_AUTHORIZATION_FAILED", Text: "no"}
 				}
 				return nil
 			})
@@ -199,7 +199,7 @@ func TestCase_P08(t *testing.T) {
 				kind(r)
 				var calls atomic.Int64
 				r.store.Fault = func(relaytest.FakeCall) relaytest.FakeFault { calls.Add(1); return relaytest.FakeFault{} }
-				r.opts.Retry = relay.Backoff{MaxAttempts: 5}
+				r.opts.Retry = event.Backoff{MaxAttempts: 5}
 				ls := r.runAll()
 				var ids []string
 				for i := range n {
@@ -208,7 +208,7 @@ func TestCase_P08(t *testing.T) {
 					time.Sleep(outage / n)
 				}
 				for _, row := range r.db.Pending() {
-					require.Equal(t, relay.StateNew, row.State, "%v", row)
+					require.Equal(t, event.StateNew, row.State, "%v", row)
 					require.Zero(t, row.Attempts)
 				}
 				require.Less(t, calls.Load(), int64(20*outage.Seconds())*int64(len(ls)), "twenty calls a second and relay at most")
@@ -232,7 +232,7 @@ func TestCase_P08(t *testing.T) {
 func TestCase_P08_Load(t *testing.T) {
 	virtual(t, 3, func(t *testing.T, r *rig) {
 		var tries atomic.Int64
-		r.sink.Check = func(*relay.Record) *relay.Failure { tries.Add(1); return unavailable() }
+		r.sink.Check = func(*event.Record) *event.Failure { tries.Add(1); return unavailable() }
 		r.opts.Batch = 100
 		for i := range 3000 {
 			r.commit(fmt.Sprintf("k%d-1", i))
@@ -248,17 +248,17 @@ func TestCase_P08_Load(t *testing.T) {
 func TestCase_P08_CounterCase(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, r *rig) {
 		var tries atomic.Int64
-		r.refuse(func(string) *relay.Failure { tries.Add(1); return retriable() })
-		r.opts.Retry = relay.Backoff{Schedule: []time.Duration{time.Minute, 5 * time.Minute, 30 * time.Minute, 2 * time.Hour}}
+		r.refuse(func(string) *event.Failure { tries.Add(1); return retriable() })
+		r.opts.Retry = event.Backoff{Schedule: []time.Duration{time.Minute, 5 * time.Minute, 30 * time.Minute, 2 * time.Hour}}
 		l := r.run()
 		r.commit("K-1")
 		for _, wait := range []time.Duration{59 * time.Second, 2 * time.Second, 299 * time.Second, 2 * time.Second, 30 * time.Minute, 2 * time.Hour} {
-			require.NotEqual(t, relay.StateDead, r.state("K-1").State)
+			require.NotEqual(t, event.StateDead, r.state("K-1").State)
 			time.Sleep(wait)
 		}
 		require.EqualValues(t, 5, tries.Load())
 		require.Equal(t, 5, r.state("K-1").Attempts)
-		require.Equal(t, relay.StateDead, r.state("K-1").State)
+		require.Equal(t, event.StateDead, r.state("K-1").State)
 		r.end(l)
 	})
 }
@@ -273,7 +273,7 @@ func TestCase_P09(t *testing.T) {
 		r.kill(ls...)
 		require.Len(t, r.db.Pending(), 20)
 		for _, row := range r.db.Pending() {
-			require.Equal(t, relay.StateNew, row.State)
+			require.Equal(t, event.StateNew, row.State)
 		}
 		time.Sleep(time.Minute)
 		ls = r.runAll()
@@ -288,7 +288,7 @@ func TestCase_P09(t *testing.T) {
 func TestCase_C08(t *testing.T) {
 	ways := map[string]func(r *rig){
 		"rows": func(r *rig) {
-			r.opts.Claim, r.opts.ClaimTimeout, r.store.ClaimTimeout = relay.ClaimRows, 5*time.Second, 5*time.Second
+			r.opts.Claim, r.opts.ClaimTimeout, r.store.ClaimTimeout = event.ClaimRows, 5*time.Second, 5*time.Second
 		},
 		"lanes/at-least-once": func(r *rig) { r.share(2, false) },
 		"lanes/exactly-once":  func(r *rig) { r.share(2, true) },
@@ -311,7 +311,7 @@ func TestCase_C08(t *testing.T) {
 func lateAnswer(r *rig, fails bool) {
 	r.sink.Latency = func(string, int32) time.Duration { return 12 * time.Second }
 	if fails {
-		r.refuse(func(string) *relay.Failure { return retriable() })
+		r.refuse(func(string) *event.Failure { return retriable() })
 	}
 	slow := r.run()
 	r.commit("K-9")
@@ -321,14 +321,14 @@ func lateAnswer(r *rig, fails bool) {
 	if r.group != nil {
 		slow.member.Pause(15 * time.Second) // what its threads began goes on: the worst kind of pause
 	} else {
-		require.Equal(r, relay.StateSending, r.state("K-9").State)
+		require.Equal(r, event.StateSending, r.state("K-9").State)
 	}
 	time.Sleep(8 * time.Second)
-	require.Equal(r, relay.StateSent, r.state("K-9").State, "taken over")
+	require.Equal(r, event.StateSent, r.state("K-9").State, "taken over")
 	receipt := *r.state("K-9").Receipt
 	time.Sleep(10 * time.Second)
 	row := r.state("K-9")
-	require.Equal(r, relay.StateSent, row.State)
+	require.Equal(r, event.StateSent, row.State)
 	require.Zero(r, row.Attempts)
 	require.Equal(r, receipt, *row.Receipt)
 	if r.exact {
@@ -350,7 +350,7 @@ func lateAnswer(r *rig, fails bool) {
 func TestCase_C09(t *testing.T) {
 	ways := map[string]func(r *rig){
 		"single":              func(*rig) {},
-		"rows":                func(r *rig) { r.opts.Claim = relay.ClaimRows },
+		"rows":                func(r *rig) { r.opts.Claim = event.ClaimRows },
 		"lanes/at-least-once": func(r *rig) { r.share(3, false) },
 		"lanes/exactly-once":  func(r *rig) { r.share(3, true) },
 	}
@@ -392,7 +392,7 @@ func endWithGrace(r *rig) {
 	require.Positive(r, sent, "what was handed over is awaited")
 	require.Len(r, r.db.Pending(), 500-sent, "and marked")
 	for _, row := range r.db.Pending() {
-		require.Equal(r, relay.StateNew, row.State, "the rest is released")
+		require.Equal(r, event.StateNew, row.State, "the rest is released")
 		require.Zero(r, row.Attempts)
 	}
 }
@@ -405,7 +405,7 @@ func endWithLittleGrace(r *rig) {
 	require.LessOrEqual(r, time.Since(began), 4*time.Second)
 	require.Len(r, r.db.Pending(), 500)
 	for _, row := range r.db.Pending() {
-		require.Equal(r, relay.StateNew, row.State)
+		require.Equal(r, event.StateNew, row.State)
 	}
 }
 
@@ -451,7 +451,7 @@ func TestCase_C10(t *testing.T) {
 func TestCase_C11(t *testing.T) {
 	ways := map[string]func(r *rig){
 		"1":                   func(*rig) {},
-		"3":                   func(r *rig) { r.opts.Claim, r.relays = relay.ClaimRows, 3 },
+		"3":                   func(r *rig) { r.opts.Claim, r.relays = event.ClaimRows, 3 },
 		"lanes/at-least-once": func(r *rig) { r.share(3, false) },
 		"lanes/exactly-once":  func(r *rig) { r.share(3, true) },
 	}
@@ -521,7 +521,7 @@ func TestCase_D01(t *testing.T) {
 		ls := r.runAll()
 		time.Sleep(500 * time.Millisecond)
 		require.Len(t, r.arrived("t"), 1000)
-		require.Equal(t, relay.StateDead, r.state("bad7-x").State)
+		require.Equal(t, event.StateDead, r.state("bad7-x").State)
 		require.Equal(t, "[permanent] ROW_MALFORMED: headers: invalid JSON at 14 (fix the row, then run postrider events retry EVENT_ID)", r.state("bad7-x").LastError)
 		r.commit("a-more")
 		time.Sleep(500 * time.Millisecond)

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"fmt"
@@ -30,7 +30,7 @@ func TestCase_W06(t *testing.T) {
 			require.GreaterOrEqual(t, r.at("t", id), committed, "%s has not arrived", id)
 		}
 		require.Len(t, r.arrived("t"), 200, "each once")
-		require.Empty(t, relay.Leftovers(l.Relay))
+		require.Empty(t, engine.Leftovers(l.Relay))
 		r.end(l)
 	})
 }

@@ -1,10 +1,11 @@
-package relay
+package engine
 
 import (
 	"context"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -12,7 +13,7 @@ import (
 // afterwards, so a crash in between repeats the record and never loses it.
 type pendingDeadLetter struct {
 	pendingMark
-	rec Record
+	rec event.Record
 }
 
 // deadLetterRetry is when an event is tried again if its dead-letter record could not be written. It is long because
@@ -20,7 +21,7 @@ type pendingDeadLetter struct {
 const deadLetterRetry = 30 * time.Second
 
 // queueDeadLetter queues the dead-letter record for the sender's loop.
-func (s *sender) queueDeadLetter(dead pendingMark, f *Failure, topic string) {
+func (s *sender) queueDeadLetter(dead pendingMark, f *event.Failure, topic string) {
 	to, _ := s.o.Router.Route(dead.event.Event)
 	rec := s.o.Encode.DeadLetter(dead.event.Event, to, s.o.DeadLetterTopic, topic, f)
 	s.mu.Lock()
@@ -43,11 +44,11 @@ func (s *sender) writeDeadLetters(ctx context.Context) bool {
 	if len(deadLetters) == 0 {
 		return false
 	}
-	w, outs := newSinkWrite(s, len(deadLetters)), make([]Outcome, len(deadLetters))
+	w, outs := newSinkWrite(s, len(deadLetters)), make([]event.Outcome, len(deadLetters))
 	for i, d := range deadLetters {
 		w.events, w.recs, outs[i] = append(w.events, d.event), append(w.recs, d.rec), d.out
 	}
-	s.sink.Write(ctx, w.recs, func(i int, r Result) {
+	s.sink.Write(ctx, w.recs, func(i int, r event.Result) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		e := w.take(i)
@@ -75,16 +76,16 @@ func (s *sender) returnDeadLetters() {
 // settleDeadLetter marks an event, given the result of its dead-letter record. The row is the source of truth: a
 // rejected record is mentioned in last_error, and the event still becomes DEAD. While the dead-letter topic is
 // unavailable, the event stays FAILED.
-func (s *sender) settleDeadLetter(dead pendingMark, f *Failure) {
+func (s *sender) settleDeadLetter(dead pendingMark, f *event.Failure) {
 	switch {
 	case f == nil:
-	case f.Class == ClassFenced:
+	case f.Class == event.ClassFenced:
 		s.returnUnsent(dead.event)
 		return
-	case f.Class == ClassUnavailable || f.Class == ClassRelay:
-		s.reportFailure(dead.event, s.o.DeadLetterTopic, f, StateFailed)
+	case f.Class == event.ClassUnavailable || f.Class == event.ClassRelay:
+		s.reportFailure(dead.event, s.o.DeadLetterTopic, f, event.StateFailed)
 		s.gate.BlockFailed(&dead.event.order, gate.Failed)
-		dead.out.State, dead.out.Attempt, dead.out.RetryAfter = StateFailed, false, deadLetterRetry
+		dead.out.State, dead.out.Attempt, dead.out.RetryAfter = event.StateFailed, false, deadLetterRetry
 		dead.out.LastError += " (waiting for the dead-letter topic " + s.o.DeadLetterTopic + ": " + f.Code + ")"
 	default:
 		dead.out.LastError += " (no copy in the dead-letter topic " + s.o.DeadLetterTopic + ": " + f.Code + ")"

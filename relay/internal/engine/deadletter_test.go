@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"fmt"
@@ -10,12 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // deadly refuses all events whose key begins with bad, on their way to their own topic.
-func (r *rig) deadly(deadTopic func(rec *relay.Record) *relay.Failure) {
+func (r *rig) deadly(deadTopic func(rec *event.Record) *event.Failure) {
 	r.opts.DeadLetterTopic = "dead"
-	r.sink.Answer = func(rec *relay.Record, _ int32) *relay.Failure {
+	r.sink.Answer = func(rec *event.Record, _ int32) *event.Failure {
 		switch {
 		case rec.Topic == "dead":
 			return deadTopic(rec)
@@ -26,7 +27,7 @@ func (r *rig) deadly(deadTopic func(rec *relay.Record) *relay.Failure) {
 	}
 }
 
-func never(*relay.Record) *relay.Failure { return nil }
+func never(*event.Record) *event.Failure { return nil }
 
 func TestDeadLetter_Copy(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, r *rig) {
@@ -45,7 +46,7 @@ func TestDeadLetter_Copy(t *testing.T) {
 		} {
 			require.Equal(t, want, rec.Header(name), name)
 		}
-		require.Equal(t, relay.StateDead, r.state("bad-1").State)
+		require.Equal(t, event.StateDead, r.state("bad-1").State)
 		require.Empty(t, r.state("bad-1").Receipt)
 		r.end(l)
 	})
@@ -54,18 +55,18 @@ func TestDeadLetter_Copy(t *testing.T) {
 // TestDeadLetter_Refused: the row is the truth, and says that there is no copy.
 func TestDeadLetter_Refused(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, r *rig) {
-		r.deadly(func(rec *relay.Record) *relay.Failure {
+		r.deadly(func(rec *event.Record) *event.Failure {
 			if eventID(rec) == "bad-1" {
 				return permanent()
 			}
 			return nil
 		})
-		r.opts.OnDead = relay.OnDeadSkip
+		r.opts.OnDead = event.OnDeadSkip
 		l := r.run()
 		r.commit("bad-1", "bad-2")
 		time.Sleep(time.Second)
 		require.Equal(t, []string{"bad-2"}, r.arrived("dead"), "the key goes on behind the refused one")
-		require.Equal(t, relay.StateDead, r.state("bad-1").State)
+		require.Equal(t, event.StateDead, r.state("bad-1").State)
 		require.Equal(t, "[permanent] MESSAGE_TOO_LARGE: too large (no copy in the dead-letter topic dead: MESSAGE_TOO_LARGE)", r.state("bad-1").LastError)
 		require.Equal(t, 1, r.state("bad-1").Attempts)
 		r.end(l)
@@ -76,7 +77,7 @@ func TestDeadLetter_Refused(t *testing.T) {
 func TestDeadLetter_Unavailable(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, r *rig) {
 		var back atomic.Bool
-		r.deadly(func(*relay.Record) *relay.Failure {
+		r.deadly(func(*event.Record) *event.Failure {
 			if back.Load() {
 				return nil
 			}
@@ -85,14 +86,14 @@ func TestDeadLetter_Unavailable(t *testing.T) {
 		l := r.run()
 		r.commit("bad-1", "bad-2", "good-1")
 		time.Sleep(20 * time.Second)
-		require.Equal(t, relay.StateFailed, r.state("bad-1").State)
+		require.Equal(t, event.StateFailed, r.state("bad-1").State)
 		require.Zero(t, r.state("bad-1").Attempts)
 		require.Contains(t, r.state("bad-1").LastError, "(waiting for the dead-letter topic dead: NOT_ENOUGH_REPLICAS)")
 		require.Equal(t, []string{"good-1"}, r.arrived("t"))
 		back.Store(true)
 		time.Sleep(30 * time.Second)
 		require.Equal(t, []string{"bad-1"}, r.arrived("dead"))
-		require.Equal(t, relay.StateDead, r.state("bad-1").State)
+		require.Equal(t, event.StateDead, r.state("bad-1").State)
 		require.Equal(t, 1, r.state("bad-1").Attempts)
 		r.end(l)
 	})
@@ -119,12 +120,12 @@ func TestDeadLetter_Silent(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		for _, id := range ids {
-			require.Equal(t, relay.StateDead, r.state(id).State)
+			require.Equal(t, event.StateDead, r.state(id).State)
 		}
 		require.Len(t, r.arrived("dead"), len(ids))
 		r.discard(ids...)
 		time.Sleep(5 * time.Second)
-		require.Empty(t, relay.Leftovers(l.Relay))
+		require.Empty(t, engine.Leftovers(l.Relay))
 		r.end(l)
 	})
 }
@@ -138,7 +139,7 @@ func TestDeadLetter_LateResultEndsTheDrain(t *testing.T) {
 		r.commit("bad-1")
 		time.Sleep(30 * time.Second)
 		r.end(l)
-		require.Equal(t, relay.StateDead, r.state("bad-1").State)
+		require.Equal(t, event.StateDead, r.state("bad-1").State)
 		require.Less(t, time.Since(began), 2*time.Minute) // The clock is virtual.
 	})
 }

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
@@ -8,14 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
 // TestCase_O01_LateVerdict: a relay that has lost its lanes and does not know it yet judges an event that the new owner
 // has not read. The owner sees to it that later events of the key wait, whatever the verdict was.
 func TestCase_O01_LateVerdict(t *testing.T) {
-	for _, verdict := range []relay.State{relay.StateFailed, relay.StateDead} {
+	for _, verdict := range []event.State{event.StateFailed, event.StateDead} {
 		t.Run(string(verdict), func(t *testing.T) {
 			sharing(t, 1, 1, func(t *testing.T, r *rig) {
 				r.commit("K-1", "K-2", "L-1")
@@ -31,7 +31,7 @@ func TestCase_O01_LateVerdict(t *testing.T) {
 				time.Sleep(time.Second)
 				require.Equal(t, []string{"L-1"}, r.arrived("t"))
 				require.Equal(t, 1, blocked(ls))
-				if verdict == relay.StateDead {
+				if verdict == event.StateDead {
 					r.discard("K-1")
 					time.Sleep(5 * time.Second)
 					require.Equal(t, []string{"L-1", "K-2", "K-3"}, r.arrived("t"))
@@ -60,12 +60,12 @@ func TestRelay_VerdictOfLostLane(t *testing.T) {
 		}
 		ids := many("e", 40, "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p", "q", "r", "s", "t")
 		r.store.Fault = silent(40 * time.Second)
-		r.refuse(func(string) *relay.Failure { return permanent() })
+		r.refuse(func(string) *event.Failure { return permanent() })
 		first := r.run()
 		r.commit(ids...)
 		time.Sleep(time.Second)
 
-		r.refuse(func(string) *relay.Failure { return nil })
+		r.refuse(func(string) *event.Failure { return nil })
 		r.store.Fault = silent(time.Minute)
 		second := r.run()
 		time.Sleep(50 * time.Second)
@@ -73,23 +73,23 @@ func TestRelay_VerdictOfLostLane(t *testing.T) {
 		require.NotEmpty(t, sent, "the second has lanes")
 		require.Less(t, len(sent), len(ids), "and so has the first")
 		for _, id := range sent {
-			require.Equal(t, relay.StateNew, r.state(id).State, id)
+			require.Equal(t, event.StateNew, r.state(id).State, id)
 		}
 		time.Sleep(20 * time.Second)
 		for _, id := range sent {
-			require.Equal(t, relay.StateSent, r.state(id).State, id)
+			require.Equal(t, event.StateSent, r.state(id).State, id)
 		}
 		r.end(first, second)
 	})
 }
 
 // judge writes a verdict on an event as a relay does that had read it when the lanes were its own.
-func (r *rig) judge(id string, s relay.State) {
+func (r *rig) judge(id string, s event.State) {
 	o := r.store
 	o.Fault, o.Claim, o.Relay = nil, r.opts.Claim, "late"
 	late := r.db.Open(o)
-	lost, err := late.Settle(context.Background(), []relay.Outcome{{
-		Row: r.state(id).ID, EventID: id, From: relay.StateNew, State: s, Attempt: true, RetryAfter: 8 * time.Second, LastError: "refused",
+	lost, err := late.Settle(context.Background(), []event.Outcome{{
+		Row: r.state(id).ID, EventID: id, From: event.StateNew, State: s, Attempt: true, RetryAfter: 8 * time.Second, LastError: "refused",
 	}})
 	require.NoError(r, err)
 	require.Empty(r, lost)
@@ -102,11 +102,11 @@ func TestRelay_LateAcknowledgementLeavesADiscardedRowAlone(t *testing.T) {
 		r.commit("K-1")
 		l := r.run()
 		time.Sleep(30 * time.Second)
-		r.db.Edit("K-1", relaytest.Edit{State: new(relay.StateDead), LastError: new("discarded: by hand")})
+		r.db.Edit("K-1", relaytest.Edit{State: new(event.StateDead), LastError: new("discarded: by hand")})
 		time.Sleep(time.Minute)
 		r.end(l)
 		require.Equal(t, []string{"K-1"}, r.arrived("t"))
-		require.Equal(t, relay.StateDead, r.state("K-1").State)
+		require.Equal(t, event.StateDead, r.state("K-1").State)
 	})
 }
 
@@ -117,10 +117,10 @@ func TestRelay_LateAcknowledgementOverridesAFormerOwnersDeadMark(t *testing.T) {
 		r.commit("K-1")
 		l := r.run()
 		time.Sleep(30 * time.Second)
-		r.db.Edit("K-1", relaytest.Edit{State: new(relay.StateDead), LastError: new("too large")})
+		r.db.Edit("K-1", relaytest.Edit{State: new(event.StateDead), LastError: new("too large")})
 		time.Sleep(time.Minute)
 		r.end(l)
 		require.Equal(t, []string{"K-1"}, r.arrived("t"))
-		require.Equal(t, relay.StateSent, r.state("K-1").State)
+		require.Equal(t, event.StateSent, r.state("K-1").State)
 	})
 }

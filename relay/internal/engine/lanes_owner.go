@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
 )
 
@@ -21,11 +22,11 @@ type owner struct {
 	laneCount int32 // It is 0 in other claim modes.
 	flows     int32 // Without lanes, keys are hashed over the flows.
 	store     *resolvedStore
-	group     Lanes
+	group     event.Lanes
 	gate      *gate.Gate
 	unmarked  *unmarked
 	wake      func()
-	hooks     Hooks
+	hooks     event.Hooks
 	log       *slog.Logger
 	// status learns of database errors during a takeover, since a relay without lanes makes no read that would fail.
 	status *status
@@ -63,9 +64,9 @@ func (w *owner) setLane(e *tracked) {
 	}
 	switch {
 	case w.laneCount > 1:
-		e.order.Lane = LaneOf(text, w.laneCount)
+		e.order.Lane = event.LaneOf(text, w.laneCount)
 	case w.laneCount == 0 && w.flows > 1:
-		e.order.Lane = int32(HashEvent(text) % uint64(w.flows))
+		e.order.Lane = int32(event.HashEvent(text) % uint64(w.flows))
 	}
 }
 
@@ -123,14 +124,14 @@ func (w *owner) expectsLanes() bool {
 }
 
 // storeLanes lists the owned lanes in the form that LaneStore.Own takes.
-func (w *owner) storeLanes() []OwnLane {
+func (w *owner) storeLanes() []event.OwnLane {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var own []OwnLane
+	var own []event.OwnLane
 	for lane, low := range w.owned {
-		own = append(own, OwnLane{Lane: lane, Low: low})
+		own = append(own, event.OwnLane{Lane: lane, Low: low})
 	}
-	slices.SortFunc(own, func(a, b OwnLane) int { return int(a.Lane - b.Lane) })
+	slices.SortFunc(own, func(a, b event.OwnLane) int { return int(a.Lane - b.Lane) })
 	return own
 }
 

@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"context"
@@ -6,11 +6,13 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Take implements LaneKeeper. It waits for events from a previous assignment of the lanes, marks what earlier owners
 // published, and only then starts reading. In any other order, an event could be sent twice or overtaken.
-func (w *owner) Take(ctx context.Context, lanes []TakenLane) error {
+func (w *owner) Take(ctx context.Context, lanes []event.TakenLane) error {
 	began := time.Now()
 	numbers := make([]int32, len(lanes))
 	for i := range lanes {
@@ -39,7 +41,7 @@ func (w *owner) Take(ctx context.Context, lanes []TakenLane) error {
 }
 
 // takeOver marks and counts what earlier owners of the lanes published, then starts reading the lanes.
-func (w *owner) takeOver(ctx context.Context, lanes []TakenLane) (marked int, err error) {
+func (w *owner) takeOver(ctx context.Context, lanes []event.TakenLane) (marked int, err error) {
 	for i := range lanes {
 		n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)
 		if err != nil {
@@ -72,7 +74,7 @@ func (w *owner) awaitPreviousAssignment(ctx context.Context, lanes []int32) erro
 }
 
 // startReading adds lanes to those that the store reads, and loads their blocking rows into the gate.
-func (w *owner) startReading(ctx context.Context, lanes []TakenLane) error {
+func (w *owner) startReading(ctx context.Context, lanes []event.TakenLane) error {
 	select {
 	case w.readLock <- struct{}{}:
 		defer func() { <-w.readLock }()
@@ -86,7 +88,7 @@ func (w *owner) startReading(ctx context.Context, lanes []TakenLane) error {
 	}
 	own := w.storeLanes()
 	for _, l := range lanes {
-		own = append(own, OwnLane{Lane: l.Lane, Low: l.Low})
+		own = append(own, event.OwnLane{Lane: l.Lane, Low: l.Low})
 	}
 	w.stale = true // It stays so if any step below fails.
 	if err := w.store.lanes.Own(ctx, own); err != nil {
@@ -108,7 +110,7 @@ func (w *owner) startReading(ctx context.Context, lanes []TakenLane) error {
 }
 
 // markSent marks and counts the rows that an earlier owner published and may not have marked.
-func (w *owner) markSent(ctx context.Context, lane int32, sent []SentRow) (marked int, err error) {
+func (w *owner) markSent(ctx context.Context, lane int32, sent []event.SentRow) (marked int, err error) {
 	const rowsPerStatement = 2000
 	for part := range slices.Chunk(sent, rowsPerStatement) {
 		outs, anyMarked, err := missingMarks(ctx, w.store, part)
@@ -135,15 +137,15 @@ func (w *owner) markSent(ctx context.Context, lane int32, sent []SentRow) (marke
 
 // MissingMarks returns the outcomes for Settle that make the table show these events as sent, as kafka.Group.Reset requires.
 // It leaves out a row that now holds another event, or that an operator has queued again.
-func MissingMarks(ctx context.Context, store LaneStore, sent []SentRow) ([]Outcome, error) {
+func MissingMarks(ctx context.Context, store event.LaneStore, sent []event.SentRow) ([]event.Outcome, error) {
 	marks, _, err := missingMarks(ctx, resolveStore(store), sent)
 	return marks, err
 }
 
-func missingMarks(ctx context.Context, store *resolvedStore, sent []SentRow) (marks []Outcome, anyMarked bool, err error) {
-	receipts, rows := make(map[SentRow]Receipt, len(sent)), make([]RowID, len(sent))
+func missingMarks(ctx context.Context, store *resolvedStore, sent []event.SentRow) (marks []event.Outcome, anyMarked bool, err error) {
+	receipts, rows := make(map[event.SentRow]event.Receipt, len(sent)), make([]event.RowID, len(sent))
 	for i, s := range sent {
-		rows[i], receipts[SentRow{Row: s.Row, Event: s.Event}] = s.Row, s.Receipt
+		rows[i], receipts[event.SentRow{Row: s.Row, Event: s.Event}] = s.Row, s.Receipt
 	}
 	slices.Sort(rows)
 	rows = slices.Compact(rows)
@@ -152,12 +154,12 @@ func missingMarks(ctx context.Context, store *resolvedStore, sent []SentRow) (ma
 		return nil, false, err
 	}
 	for _, u := range unsettled {
-		receipt, ok := receipts[SentRow{Row: u.Row, Event: HashEvent(u.identity())}]
+		receipt, ok := receipts[event.SentRow{Row: u.Row, Event: event.HashEvent(u.Identity())}]
 		if !ok { // Progress from release 66410a9 has no tags.
-			receipt, ok = receipts[SentRow{Row: u.Row, Event: HashEvent(u.EventID)}]
+			receipt, ok = receipts[event.SentRow{Row: u.Row, Event: event.HashEvent(u.EventID)}]
 		}
 		if ok {
-			marks = append(marks, Outcome{Row: u.Row, EventID: u.EventID, Tag: u.Tag, From: u.State, State: StateSent, Receipt: receipt})
+			marks = append(marks, event.Outcome{Row: u.Row, EventID: u.EventID, Tag: u.Tag, From: u.State, State: event.StateSent, Receipt: receipt})
 		}
 	}
 	marks, err = withoutReplayed(ctx, store, marks)
@@ -166,33 +168,33 @@ func missingMarks(ctx context.Context, store *resolvedStore, sent []SentRow) (ma
 
 // withoutReplayed drops the recovered marks whose receipt is already in a FAILED row. Such a row was marked and
 // then queued by an operator; marking it again would cancel the replay.
-func withoutReplayed(ctx context.Context, store *resolvedStore, outs []Outcome) ([]Outcome, error) {
-	failed := map[string]Receipt{}
+func withoutReplayed(ctx context.Context, store *resolvedStore, outs []event.Outcome) ([]event.Outcome, error) {
+	failed := map[string]event.Receipt{}
 	for i := range outs {
-		if outs[i].From == StateFailed {
+		if outs[i].From == event.StateFailed {
 			failed[string(outs[i].Row)] = outs[i].Receipt
 		}
 	}
 	if store.admin == nil || len(failed) == 0 {
 		return outs, nil
 	}
-	replayed := map[RowID]bool{}
-	err := store.visitFailed(ctx, slices.Sorted(maps.Keys(failed)), func(r *EventRow) error {
+	replayed := map[event.RowID]bool{}
+	err := store.visitFailed(ctx, slices.Sorted(maps.Keys(failed)), func(r *event.EventRow) error {
 		if receipt, ok := failed[string(r.Row)]; ok && r.Receipt != nil && *r.Receipt == receipt {
 			replayed[r.Row] = true
 		}
 		return nil
 	})
-	return slices.DeleteFunc(outs, func(o Outcome) bool { return replayed[o.Row] }), err
+	return slices.DeleteFunc(outs, func(o event.Outcome) bool { return replayed[o.Row] }), err
 }
 
 // logRevived reports published events that a former owner had marked DEAD. An operator who was alerted to them no
 // longer needs to act.
-func (w *owner) logRevived(outs []Outcome) {
+func (w *owner) logRevived(outs []event.Outcome) {
 	const maxLogged = 20
 	n := 0
 	for i := range outs {
-		if outs[i].From != StateDead {
+		if outs[i].From != event.StateDead {
 			continue
 		}
 		if n++; n <= maxLogged {
@@ -207,7 +209,7 @@ func (w *owner) logRevived(outs []Outcome) {
 }
 
 // logRecovered names rows that a takeover marked without publishing: an operator may have just reset one to resend it.
-func (w *owner) logRecovered(lane int32, outs []Outcome, rejected map[RowID]rejection) {
+func (w *owner) logRecovered(lane int32, outs []event.Outcome, rejected map[event.RowID]rejection) {
 	const maxLogged = 20
 	var ids []string
 	for i := range outs {

@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share/budget"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
@@ -17,7 +18,7 @@ import (
 // pendingMark is an outcome that has yet to be written to its row.
 type pendingMark struct {
 	event  *tracked
-	out    Outcome
+	out    event.Outcome
 	marked func() // It is Result.Marked, and may be nil.
 }
 
@@ -74,7 +75,7 @@ type settler struct {
 	gate        *gate.Gate
 	budget      *budget.Budget
 	status      *status
-	hooks       Hooks
+	hooks       event.Hooks
 	log         *slog.Logger
 	maxBatch    int   // The most outcomes in one statement.
 	lingerBytes int64 // Events of up to this total size may linger; see gather.
@@ -152,7 +153,7 @@ func (s *settler) run(ctx context.Context) {
 
 // settle writes one batch, then releases its events from the gate and the budget.
 func (s *settler) settle(ctx context.Context, batch []pendingMark) {
-	if slices.ContainsFunc(batch, func(b pendingMark) bool { return b.out.State == StateSent }) {
+	if slices.ContainsFunc(batch, func(b pendingMark) bool { return b.out.State == event.StateSent }) {
 		s.status.unsettled.Add(1)
 		defer s.status.unsettled.Add(-1)
 	}
@@ -178,7 +179,7 @@ func (s *settler) settle(ctx context.Context, batch []pendingMark) {
 		s.releaseBudget(batch)
 		return
 	}
-	lost := make(map[RowID]bool, len(result.lost))
+	lost := make(map[event.RowID]bool, len(result.lost))
 	for _, row := range result.lost {
 		lost[row] = true
 	}
@@ -223,13 +224,13 @@ const maxLoggedRows = 5
 
 // logLost reports marks that did not apply. A relay that resumes after losing its lanes has many, because the new
 // owners have marked those rows.
-func (s *settler) logLost(batch []pendingMark, lost map[RowID]bool) {
+func (s *settler) logLost(batch []pendingMark, lost map[event.RowID]bool) {
 	others, changed := 0, 0
 	for i := range batch {
 		e, out := batch[i].event, &batch[i].out
 		switch {
 		case !lost[e.Row]:
-		case out.State == StateSent && !s.owner.owns(e):
+		case out.State == event.StateSent && !s.owner.owns(e):
 			others++
 		default:
 			if changed++; changed <= maxLoggedRows {
@@ -251,7 +252,7 @@ func (s *settler) logLost(batch []pendingMark, lost map[RowID]bool) {
 // still be NEW, and the next relay would hold it behind this one.
 func (s *settler) dropStaleFailures(batch []pendingMark) []pendingMark {
 	return slices.DeleteFunc(batch, func(b pendingMark) bool {
-		if b.out.State == StateSent || b.out.State == StateNew || !s.abandoned && s.owner.owns(b.event) {
+		if b.out.State == event.StateSent || b.out.State == event.StateNew || !s.abandoned && s.owner.owns(b.event) {
 			return false
 		}
 		s.gate.Return(&b.event.order)
@@ -262,8 +263,8 @@ func (s *settler) dropStaleFailures(batch []pendingMark) []pendingMark {
 
 // recordFreeRetry remembers when an event that failed without using an attempt is due. The outbox is not drained before
 // then.
-func (s *settler) recordFreeRetry(out *Outcome) {
-	if out.State != StateFailed || out.Attempt {
+func (s *settler) recordFreeRetry(out *event.Outcome) {
+	if out.State != event.StateFailed || out.Attempt {
 		return
 	}
 	s.mu.Lock()
@@ -285,16 +286,16 @@ func (s *settler) awaitsRetry(now time.Time) bool {
 // markWrite is one batch of marks across its attempts.
 type markWrite struct {
 	batch    []pendingMark
-	outs     []Outcome // The outcomes of batch.
-	repeated bool      // An attempt failed and may have committed, so our own marks may now show as lost.
-	counted  []RowID   // The markResult.counted of the failed attempts.
+	outs     []event.Outcome // The outcomes of batch.
+	repeated bool            // An attempt failed and may have committed, so our own marks may now show as lost.
+	counted  []event.RowID   // The markResult.counted of the failed attempts.
 }
 
 // prepareAttempt drops the marks that this relay may no longer write. Every attempt starts with it, because lanes move
 // while a database is unavailable, and a late failure mark would change a row that the new owner has sent.
 func (s *settler) prepareAttempt(w *markWrite) {
 	w.batch = s.dropStaleFailures(w.batch)
-	w.outs = make([]Outcome, len(w.batch))
+	w.outs = make([]event.Outcome, len(w.batch))
 	for i := range w.batch {
 		w.outs[i] = w.batch[i].out
 		w.outs[i].Attempt = w.outs[i].Attempt && !slices.Contains(w.counted, w.outs[i].Row)
@@ -338,7 +339,7 @@ func (s *settler) writeLast(ctx context.Context, w *markWrite) (markResult, erro
 	s.prepareAttempt(w)
 	if errors.Is(context.Cause(ctx), ErrOwnershipLost) {
 		// A record stays in Kafka whoever owns the table now, but failures are for the new owner to decide.
-		w.outs = slices.DeleteFunc(w.outs, func(o Outcome) bool { return o.State != StateSent })
+		w.outs = slices.DeleteFunc(w.outs, func(o event.Outcome) bool { return o.State != event.StateSent })
 	}
 	if len(w.outs) == 0 {
 		return markResult{}, context.Cause(ctx)

@@ -1,9 +1,10 @@
-package relay
+package engine
 
 import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
@@ -56,7 +57,7 @@ func (s *settler) spacing() time.Duration {
 	for i := range s.queue {
 		// Without progress in Kafka, a crash would repeat the event. A retry blocks its key until it is marked.
 		m := &s.queue[i]
-		if m.marked == nil || m.out.From != StateNew || s.writes >= lingerWrites {
+		if m.marked == nil || m.out.From != event.StateNew || s.writes >= lingerWrites {
 			return markSpacing
 		}
 		bytes += m.event.Size()

@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
@@ -16,7 +17,7 @@ func TestSettler_GathersOnlyAFewMarks(t *testing.T) {
 	writes := func(n int, change func(*pendingMark)) func(*settler) {
 		return func(s *settler) {
 			for range n {
-				m := pendingMark{event: &tracked{Event: &Event{}}, out: Outcome{From: StateNew, State: StateSent}, marked: func() {}}
+				m := pendingMark{event: &tracked{Event: &event.Event{}}, out: event.Outcome{From: event.StateNew, State: event.StateSent}, marked: func() {}}
 				change(&m)
 				s.push([]pendingMark{m})
 			}
@@ -32,7 +33,7 @@ func TestSettler_GathersOnlyAFewMarks(t *testing.T) {
 		"more transactions":    {writes(lingerWrites, asItIs), true, markSpacing},
 		"lingering is off":     {writes(1, asItIs), false, markSpacing},
 		"without transactions": {writes(1, func(m *pendingMark) { m.marked = nil }), true, markSpacing},
-		"a retry":              {writes(1, func(m *pendingMark) { m.out.From = StateFailed }), true, markSpacing},
+		"a retry":              {writes(1, func(m *pendingMark) { m.out.From = event.StateFailed }), true, markSpacing},
 		"a large event":        {writes(1, func(m *pendingMark) { m.event.Payload = make([]byte, batchBytes/2) }), true, markSpacing},
 		"many arrive":          {writes(smallMarks, asItIs), true, soon},
 		"the relay stops":      {(*settler).end, true, soon},
@@ -51,7 +52,7 @@ func TestSettler_GathersOnlyAFewMarks(t *testing.T) {
 	}
 }
 
-type parkedEventsSink struct{ Sink }
+type parkedEventsSink struct{ event.Sink }
 
 func (parkedEventsSink) AwaitsMarks() bool { return true }
 

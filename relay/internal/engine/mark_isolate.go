@@ -1,11 +1,11 @@
-package relay
+package engine
 
 import (
 	"context"
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // These limit the search for rejected rows in one batch, so that a table that rejects everything is not sent a
@@ -18,16 +18,16 @@ const (
 // rejection says why a row does not show its outcome.
 type rejection struct {
 	err     error
-	untried bool  // it failed only as part of a larger statement
-	state   State // the row's current state, if it was looked up
+	untried bool        // it failed only as part of a larger statement
+	state   event.State // the row's current state, if it was looked up
 }
 
 // markResult lists the rows of a batch that were not marked.
 type markResult struct {
-	lost     []RowID             // as reported by the store
-	rejected map[RowID]rejection // to be retried, even if also lost
-	counted  []RowID             // their attempt is in the table: repeating the batch must not count it again
-	denied   bool                // See markerr.RejectedError.Denied.
+	lost     []event.RowID             // as reported by the store
+	rejected map[event.RowID]rejection // to be retried, even if also lost
+	counted  []event.RowID             // their attempt is in the table: repeating the batch must not count it again
+	denied   bool                      // See markerr.RejectedError.Denied.
 }
 
 // isolation writes one batch of outcomes around the rows that the table rejects.
@@ -40,8 +40,8 @@ type isolation struct {
 
 // writeMarks writes every outcome that the table accepts. An error means that the database is unavailable. Some
 // outcomes may have been written, and the call can be repeated.
-func writeMarks(ctx context.Context, store *resolvedStore, outs []Outcome) (markResult, error) {
-	x := isolation{store: store, began: time.Now(), markResult: markResult{rejected: map[RowID]rejection{}}}
+func writeMarks(ctx context.Context, store *resolvedStore, outs []event.Outcome) (markResult, error) {
+	x := isolation{store: store, began: time.Now(), markResult: markResult{rejected: map[event.RowID]rejection{}}}
 	err := x.write(ctx, outs)
 	if err == nil {
 		err = x.checkLost(ctx, outs)
@@ -49,12 +49,12 @@ func writeMarks(ctx context.Context, store *resolvedStore, outs []Outcome) (mark
 	return x.markResult, err
 }
 
-func (x *isolation) write(ctx context.Context, outs []Outcome) error {
+func (x *isolation) write(ctx context.Context, outs []event.Outcome) error {
 	if len(outs) == 0 {
 		return nil
 	}
 	lost, err := x.store.Settle(ctx, outs)
-	rejected := markerr.AsRejected(err)
+	rejected := event.AsRejected(err)
 	if rejected == nil {
 		if err == nil {
 			x.written(outs, lost)
@@ -64,9 +64,9 @@ func (x *isolation) write(ctx context.Context, outs []Outcome) error {
 	x.failures++
 	x.denied = x.denied || rejected.Denied
 	for _, row := range rejected.Rows {
-		x.rejected[RowID(row)] = rejection{err: rejected.Err}
+		x.rejected[event.RowID(row)] = rejection{err: rejected.Err}
 	}
-	rest := slices.DeleteFunc(slices.Clone(outs), func(o Outcome) bool { return x.rejected[o.Row].err != nil })
+	rest := slices.DeleteFunc(slices.Clone(outs), func(o event.Outcome) bool { return x.rejected[o.Row].err != nil })
 	switch {
 	case rejected.RestWritten:
 		x.written(rest, lost)
@@ -89,7 +89,7 @@ func (x *isolation) write(ctx context.Context, outs []Outcome) error {
 	return nil
 }
 
-func (x *isolation) written(outs []Outcome, lost []RowID) {
+func (x *isolation) written(outs []event.Outcome, lost []event.RowID) {
 	x.lost = append(x.lost, lost...)
 	for i := range outs {
 		if outs[i].Attempt {
@@ -104,24 +104,24 @@ func (x *isolation) exhausted() bool {
 }
 
 // checkLost finds published events whose mark missed a row that would be read again.
-func (x *isolation) checkLost(ctx context.Context, outs []Outcome) error {
+func (x *isolation) checkLost(ctx context.Context, outs []event.Outcome) error {
 	if x.store.lanes == nil || len(x.lost) == 0 {
 		return nil
 	}
-	sent := make(map[RowID]*Outcome, len(outs))
+	sent := make(map[event.RowID]*event.Outcome, len(outs))
 	for i := range outs {
-		if outs[i].State == StateSent {
+		if outs[i].State == event.StateSent {
 			sent[outs[i].Row] = &outs[i]
 		}
 	}
-	rows := slices.DeleteFunc(slices.Clone(x.lost), func(row RowID) bool { return sent[row] == nil })
+	rows := slices.DeleteFunc(slices.Clone(x.lost), func(row event.RowID) bool { return sent[row] == nil })
 	if len(rows) == 0 {
 		return nil
 	}
 	left, err := x.store.lanes.Unsettled(ctx, rows)
 	for _, u := range left {
-		if o := sent[u.Row]; o != nil && o.identity() == u.identity() && u.State != StateDead {
-			x.rejected[u.Row] = rejection{err: markerr.ErrNoEffect, state: u.State}
+		if o := sent[u.Row]; o != nil && o.Identity() == u.Identity() && u.State != event.StateDead {
+			x.rejected[u.Row] = rejection{err: event.ErrNoEffect, state: u.State}
 		}
 	}
 	return err

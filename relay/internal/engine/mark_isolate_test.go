@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"context"
@@ -8,23 +8,23 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // interruptedStore rejects any batch with row 2, and is unavailable the first time that row comes alone.
 type interruptedStore struct {
-	Store
+	event.Store
 	interrupted bool
 	attempts    int // counted for row 1
 }
 
-func (s *interruptedStore) Settle(_ context.Context, outs []Outcome) ([]RowID, error) {
+func (s *interruptedStore) Settle(_ context.Context, outs []event.Outcome) ([]event.RowID, error) {
 	switch last := outs[len(outs)-1]; {
 	case last.Row == "2" && len(outs) == 1 && !s.interrupted:
 		s.interrupted = true
 		return nil, errors.New("connection reset")
 	case last.Row == "2":
-		return nil, &markerr.RejectedError{Err: markerr.ErrNoEffect}
+		return nil, &event.RejectedError{Err: event.ErrNoEffect}
 	case last.Attempt:
 		s.attempts++
 	}
@@ -36,12 +36,12 @@ func TestRejectedMark_OutageDuringIsolationUsesNoAttempt(t *testing.T) {
 	store := &interruptedStore{}
 	s := &settler{store: resolveStore(store), owner: &owner{}, status: &status{}, log: slog.New(slog.DiscardHandler)}
 	var w markWrite
-	for _, row := range []RowID{"1", "2"} {
-		out := Outcome{Row: row, From: StateFailed, State: StateFailed, Attempt: true}
-		w.batch = append(w.batch, pendingMark{event: &tracked{Event: &Event{Row: row}}, out: out})
+	for _, row := range []event.RowID{"1", "2"} {
+		out := event.Outcome{Row: row, From: event.StateFailed, State: event.StateFailed, Attempt: true}
+		w.batch = append(w.batch, pendingMark{event: &tracked{Event: &event.Event{Row: row}}, out: out})
 	}
 	result, err := s.write(t.Context(), &w)
 	require.NoError(t, err)
-	require.Contains(t, result.rejected, RowID("2"))
+	require.Contains(t, result.rejected, event.RowID("2"))
 	require.Equal(t, 1, store.attempts)
 }

@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
 )
@@ -26,7 +27,7 @@ const (
 
 // unmarkedRow is an outcome that the table has rejected.
 type unmarkedRow struct {
-	out   Outcome
+	out   event.Outcome
 	lane  int32
 	cause error
 	attrs []any // The event's log fields.
@@ -48,7 +49,7 @@ type unmarked struct {
 	changed chan struct{} // It wakes whoever saves the progress.
 
 	mu        sync.Mutex
-	rows      map[RowID]*unmarkedRow
+	rows      map[event.RowID]*unmarkedRow
 	versions  map[int32]uint64 // By lane. It counts the changes to the lane's published rows.
 	round     uint64
 	changedAt time.Time
@@ -58,12 +59,12 @@ func newUnmarked(o Options, w *owner, g *gate.Gate) *unmarked {
 	return &unmarked{
 		store: w.store, owner: w, gate: g, log: o.Logger,
 		added: make(chan struct{}, 1), changed: make(chan struct{}, 1),
-		rows: map[RowID]*unmarkedRow{}, versions: map[int32]uint64{}, round: 1,
+		rows: map[event.RowID]*unmarkedRow{}, versions: map[int32]uint64{}, round: 1,
 	}
 }
 
 // adopt takes over the rejected outcomes of a settler's batch.
-func (u *unmarked) adopt(batch []pendingMark, rejected map[RowID]rejection) {
+func (u *unmarked) adopt(batch []pendingMark, rejected map[event.RowID]rejection) {
 	if len(rejected) == 0 {
 		return
 	}
@@ -77,12 +78,12 @@ func (u *unmarked) adopt(batch []pendingMark, rejected map[RowID]rejection) {
 		if b.marked != nil {
 			r.release = []func(){b.marked}
 		}
-		if b.out.State == StateSent {
+		if b.out.State == event.StateSent {
 			published = append(published, b.event)
 		} else {
-			e := *b.event
+			e := b.event.clone()
 			e.Payload, e.Headers = nil, nil // The budget no longer covers them.
-			r.event = &e
+			r.event = e
 		}
 		rows = append(rows, r)
 	}
@@ -93,7 +94,7 @@ func (u *unmarked) adopt(batch []pendingMark, rejected map[RowID]rejection) {
 }
 
 // inherit takes over what a lane's earlier owner published and the table still rejects.
-func (u *unmarked) inherit(lane int32, outs []Outcome, rejected map[RowID]rejection) {
+func (u *unmarked) inherit(lane int32, outs []event.Outcome, rejected map[event.RowID]rejection) {
 	var rows []*unmarkedRow
 	for _, o := range outs {
 		if rejected[o.Row].err != nil {
@@ -103,7 +104,7 @@ func (u *unmarked) inherit(lane int32, outs []Outcome, rejected map[RowID]reject
 	u.add(rows, rejected)
 }
 
-func (u *unmarked) add(rows []*unmarkedRow, rejected map[RowID]rejection) {
+func (u *unmarked) add(rows []*unmarkedRow, rejected map[event.RowID]rejection) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, r := range rows {
@@ -216,7 +217,7 @@ func (u *unmarked) returnUnsent(match func(*tracked) bool) {
 }
 
 // next returns the rows that have waited longest for an attempt of their own.
-func (u *unmarked) next() (rows []*unmarkedRow, outs []Outcome) {
+func (u *unmarked) next() (rows []*unmarkedRow, outs []event.Outcome) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.round++
@@ -283,7 +284,7 @@ func (w *owner) UnmarkedChanged() <-chan struct{} { return w.unmarked.changed }
 // Unmarked lists a lane's published events whose marks were rejected, for Lanes that can pass them on in
 // TakenLane.Sent. version changes with the list. Calling saved lets the sink forget the transactions that published
 // them.
-func (w *owner) Unmarked(lane int32) (sent []SentRow, version uint64, saved func()) {
+func (w *owner) Unmarked(lane int32) (sent []event.SentRow, version uint64, saved func()) {
 	u := w.unmarked
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -291,10 +292,10 @@ func (w *owner) Unmarked(lane int32) (sent []SentRow, version uint64, saved func
 	for _, r := range u.rows {
 		if r.lane == lane && r.event == nil {
 			rows = append(rows, r)
-			sent = append(sent, SentRow{Row: r.out.Row, Event: HashEvent(r.out.identity()), Receipt: r.out.Receipt})
+			sent = append(sent, event.SentRow{Row: r.out.Row, Event: event.HashEvent(r.out.Identity()), Receipt: r.out.Receipt})
 		}
 	}
-	slices.SortFunc(sent, func(a, b SentRow) int { return gate.CompareRows(a.Row, b.Row) })
+	slices.SortFunc(sent, func(a, b event.SentRow) int { return gate.CompareRows(a.Row, b.Row) })
 	return sent, u.versions[lane], func() {
 		u.mu.Lock()
 		defer u.mu.Unlock()

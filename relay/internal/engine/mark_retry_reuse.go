@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"context"
@@ -6,26 +6,23 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
-	"github.com/postrider/postrider/relay/internal/event/rowtag"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
-func (o *Outcome) identity() string     { return rowtag.Join(o.EventID, o.Tag) }
-func (u UnsettledRow) identity() string { return rowtag.Join(u.EventID, u.Tag) }
-
 // excluded returns the events, by row, that the next read skips.
-func (u *unmarked) excluded() map[RowID]string {
+func (u *unmarked) excluded() map[event.RowID]string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	ids := make(map[RowID]string, len(u.rows))
+	ids := make(map[event.RowID]string, len(u.rows))
 	for row, r := range u.rows {
-		ids[row] = r.out.identity()
+		ids[row] = r.out.Identity()
 	}
 	return ids
 }
 
 // dropReused forgets the excluded rows whose ids belong to other events by now, as after a TRUNCATE. It reports whether
 // the last read may have skipped such an event.
-func (u *unmarked) dropReused(ctx context.Context, excluded map[RowID]string) (skipped bool) {
+func (u *unmarked) dropReused(ctx context.Context, excluded map[event.RowID]string) (skipped bool) {
 	if u.store.lanes == nil || len(excluded) == 0 {
 		return false
 	}
@@ -39,12 +36,12 @@ func (u *unmarked) dropReused(ctx context.Context, excluded map[RowID]string) (s
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, now := range current {
-		if now.identity() == excluded[now.Row] {
+		if now.Identity() == excluded[now.Row] {
 			continue
 		}
 		skipped = true
 		r := u.rows[now.Row]
-		if r == nil || r.out.identity() == now.identity() {
+		if r == nil || r.out.Identity() == now.Identity() {
 			continue
 		}
 		if u.remove(r); r.event == nil {
@@ -62,12 +59,12 @@ func (p *poller) busyRowReused(ctx context.Context) (bool, error) {
 	if p.store.lanes == nil || !p.interrupted {
 		return false, nil
 	}
-	busy := map[RowID]string{}
-	p.gate.EachInFlight(func(e *gate.Event) { busy[RowID(e.Row)] = rowtag.Join(e.ID, e.Tag) })
+	busy := map[event.RowID]string{}
+	p.gate.EachInFlight(func(e *gate.Event) { busy[event.RowID(e.Row)] = event.Identity(e.ID, e.Tag) })
 	if len(busy) == 0 {
 		return false, nil
 	}
 	current, err := p.store.lanes.Unsettled(ctx, slices.Collect(maps.Keys(busy)))
-	reused := func(now UnsettledRow) bool { return now.identity() != busy[now.Row] }
+	reused := func(now event.UnsettledRow) bool { return now.Identity() != busy[now.Row] }
 	return slices.ContainsFunc(current, reused), err
 }

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
@@ -12,12 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
-var errConstraint = &markerr.RejectedError{Err: errors.New("constraint violated")}
+var errConstraint = &event.RejectedError{Err: errors.New("constraint violated")}
 
 // rejectingStore does not mark events whose id contains "bad" until it is fixed.
 type rejectingStore struct {
@@ -27,10 +26,10 @@ type rejectingStore struct {
 	settles atomic.Int64
 }
 
-func (s *rejectingStore) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+func (s *rejectingStore) Settle(ctx context.Context, outs []event.Outcome) ([]event.RowID, error) {
 	s.settles.Add(1)
-	var missed []relay.RowID
-	var rest []relay.Outcome
+	var missed []event.RowID
+	var rest []event.Outcome
 	for _, o := range outs {
 		if strings.Contains(o.EventID, "bad") && !s.fixed.Load() {
 			missed = append(missed, o.Row)
@@ -47,7 +46,7 @@ func (s *rejectingStore) Settle(ctx context.Context, outs []relay.Outcome) ([]re
 
 func (r *rig) runRejecting(err error) (*life, *rejectingStore) {
 	s := &rejectingStore{err: err}
-	r.wrap = func(inner *relaytest.FakeStore) relay.Store {
+	r.wrap = func(inner *relaytest.FakeStore) event.Store {
 		s.FakeStore = inner
 		return s
 	}
@@ -55,11 +54,11 @@ func (r *rig) runRejecting(err error) (*life, *rejectingStore) {
 }
 
 func eachClaimMode(t *testing.T, test func(r *rig)) {
-	for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows, relay.ClaimLanes} {
+	for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimRows, event.ClaimLanes} {
 		t.Run(string(claim), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, 1)
-				if r.opts.Claim = claim; claim == relay.ClaimLanes {
+				if r.opts.Claim = claim; claim == event.ClaimLanes {
 					r.share(1, true)
 				}
 				test(r)
@@ -78,7 +77,7 @@ func TestRejectedMark_IsRetriedWithoutResending(t *testing.T) {
 				r.commit("a-3")
 				time.Sleep(time.Second)
 				for _, id := range []string{"a-1", "a-3", "b-1"} {
-					require.Equal(r, relay.StateSent, r.state(id).State, id)
+					require.Equal(r, event.StateSent, r.state(id).State, id)
 				}
 				require.Equal(r, 1, l.Status().Unmarked)
 				require.Contains(r, l.Status().UnmarkedDetail, "a-bad")
@@ -87,7 +86,7 @@ func TestRejectedMark_IsRetriedWithoutResending(t *testing.T) {
 
 				store.fixed.Store(true)
 				time.Sleep(6 * time.Second)
-				require.Equal(r, relay.StateSent, r.state("a-bad").State)
+				require.Equal(r, event.StateSent, r.state("a-bad").State)
 				require.Equal(r, []string{"a-1", "a-bad", "a-3"}, r.ofKey("t", "a"))
 				r.idle(l)
 				r.end(l)
@@ -98,7 +97,7 @@ func TestRejectedMark_IsRetriedWithoutResending(t *testing.T) {
 
 func TestRejectedMark_OfAFailureBlocksOnlyItsKey(t *testing.T) {
 	eachClaimMode(t, func(r *rig) {
-		r.sink.Answer = func(rec *relay.Record, _ int32) *relay.Failure {
+		r.sink.Answer = func(rec *event.Record, _ int32) *event.Failure {
 			if string(rec.Key) == "a" && time.Since(r.start) < 10*time.Second {
 				return retriable()
 			}
@@ -108,7 +107,7 @@ func TestRejectedMark_OfAFailureBlocksOnlyItsKey(t *testing.T) {
 		l, store := r.runRejecting(errConstraint)
 		time.Sleep(3 * time.Minute)
 		require.Equal(r, []string{"b-1"}, r.arrived("t"))
-		require.Equal(r, relay.StateSent, r.state("b-1").State)
+		require.Equal(r, event.StateSent, r.state("b-1").State)
 		require.Contains(r, l.Status().UnmarkedDetail, "to FAILED")
 
 		store.fixed.Store(true)
@@ -138,7 +137,7 @@ func TestRejectedMark_IsNotAnOutage(t *testing.T) {
 		require.Equal(r, 2, l.Status().InFlight)
 		store.fixed.Store(true)
 		r.end(l)
-		require.Equal(r, relay.StateSent, r.state("a-bad").State)
+		require.Equal(r, event.StateSent, r.state("a-bad").State)
 	})
 }
 

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
@@ -8,15 +8,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // closedLanes notes that it was closed.
 type closedLanes struct {
-	relay.Lanes
+	event.Lanes
 	closed int
 }
 
-func (l *closedLanes) Run(ctx context.Context, _ relay.LaneKeeper) error {
+func (l *closedLanes) Run(ctx context.Context, _ event.LaneKeeper) error {
 	if ctx.Err() != nil {
 		l.closed++
 	}
@@ -24,7 +25,7 @@ func (l *closedLanes) Run(ctx context.Context, _ relay.LaneKeeper) error {
 }
 
 // refusingStore has no table to give.
-type refusingStore struct{ relay.LaneStore }
+type refusingStore struct{ event.LaneStore }
 
 func (refusingStore) Acquire(context.Context, func(string)) (<-chan struct{}, error) {
 	return nil, errors.New("no table")
@@ -34,7 +35,7 @@ func (refusingStore) Close() error { return nil }
 
 // closedSink likewise.
 type closedSink struct {
-	relay.Sink
+	event.Sink
 	closed int
 }
 
@@ -47,7 +48,7 @@ func (s *closedSink) Close(context.Context) error {
 func TestRun_ClosesLanesThatItNeverRan(t *testing.T) {
 	t.Parallel()
 	lanes, sink := &closedLanes{}, &closedSink{}
-	r := relay.New(relay.Options{Store: refusingStore{}, Sink: sink, Claim: relay.ClaimLanes, Lanes: lanes, LaneCount: 1})
+	r := engine.New(engine.Options{Store: refusingStore{}, Sink: sink, Claim: event.ClaimLanes, Lanes: lanes, LaneCount: 1})
 	require.ErrorContains(t, r.Run(t.Context()), "no table")
 	require.Equal(t, 1, lanes.closed)
 	require.Equal(t, 1, sink.closed)

@@ -1,10 +1,10 @@
-package relay
+package engine
 
 import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // This file lists every optional method of a Store or a Sink. New looks them up once. A wrapper around a store must
@@ -12,15 +12,15 @@ import (
 
 // resolvedStore is a Store with its optional methods. A field is nil or false if the store lacks the method.
 type resolvedStore struct {
-	Store
-	lanes      LaneStore // It is required with lanes. Other claim modes use only Unsettled.
-	admin      Admin
+	event.Store
+	lanes      event.LaneStore // It is required with lanes. Other claim modes use only Unsettled.
+	admin      event.Admin
 	standby    standbyWaiter
 	redirector redirector
 	rescanner  rescanner
 	sweeper    sweeper
 	claims     claimReporter
-	holds      markerr.HeldKeys
+	holds      event.HeldKeys
 
 	opaqueRows   bool // Even numeric row ids do not give the order of a key's rows.
 	singleWriter bool // Concurrent marks would only wait for each other.
@@ -34,7 +34,7 @@ type standbyWaiter interface {
 
 // redirector is a Store that may keep an operator's choice of topic outside the row's topic column.
 type redirector interface {
-	Redirects(ctx context.Context, rows []RowID) (map[RowID]string, error)
+	Redirects(ctx context.Context, rows []event.RowID) (map[event.RowID]string, error)
 }
 
 // rescanner is a Store whose reads start at a position, and that can be asked to look below it.
@@ -44,25 +44,25 @@ type rescanner interface {
 
 // rowReader is a Store that finds rows by their ids.
 type rowReader interface {
-	ReadRows(ctx context.Context, ids []string, visit func(*EventRow) error) error
+	ReadRows(ctx context.Context, ids []string, visit func(*event.EventRow) error) error
 }
 
 // sweeper is a Store that slowly scans the table for events that polling has missed, and counts them.
 type sweeper interface{ SweepFound() int64 }
 
 // claimReporter is a Store that sets due rows aside when it cannot claim them.
-type claimReporter interface{ Unclaimed() []markerr.Unclaimed }
+type claimReporter interface{ Unclaimed() []event.Unclaimed }
 
-func resolveStore(store Store) *resolvedStore {
+func resolveStore(store event.Store) *resolvedStore {
 	s := &resolvedStore{Store: store}
-	s.lanes, _ = store.(LaneStore)
-	s.admin, _ = store.(Admin)
+	s.lanes, _ = store.(event.LaneStore)
+	s.admin, _ = store.(event.Admin)
 	s.standby, _ = store.(standbyWaiter)
 	s.redirector, _ = store.(redirector)
 	s.rescanner, _ = store.(rescanner)
 	s.sweeper, _ = store.(sweeper)
 	s.claims, _ = store.(claimReporter)
-	if with, ok := store.(interface{ HeldKeys() markerr.HeldKeys }); ok {
+	if with, ok := store.(interface{ HeldKeys() event.HeldKeys }); ok {
 		s.holds = with.HeldKeys()
 	}
 	if with, ok := store.(interface{ OpaqueRows() bool }); ok {
@@ -83,11 +83,11 @@ func (s *resolvedStore) awaitStandby(ctx context.Context) error {
 }
 
 // visitFailed visits at least the FAILED rows with these ids.
-func (s *resolvedStore) visitFailed(ctx context.Context, ids []string, visit func(*EventRow) error) error {
+func (s *resolvedStore) visitFailed(ctx context.Context, ids []string, visit func(*event.EventRow) error) error {
 	if reader, ok := s.Store.(rowReader); ok {
 		return reader.ReadRows(ctx, ids, visit)
 	}
-	page := Filter{States: []State{StateFailed}, Limit: 5000} // A mapped table may have no index on event ids.
+	page := event.Filter{States: []event.State{event.StateFailed}, Limit: 5000} // A mapped table may have no index on event ids.
 	for {
 		rows, err := s.admin.List(ctx, page)
 		for i := 0; err == nil && i < len(rows); i++ {
@@ -100,7 +100,7 @@ func (s *resolvedStore) visitFailed(ctx context.Context, ids []string, visit fun
 }
 
 // unclaimed lists the due rows that the store has set aside because it cannot claim them.
-func (s *resolvedStore) unclaimed() []markerr.Unclaimed {
+func (s *resolvedStore) unclaimed() []event.Unclaimed {
 	if s.claims == nil {
 		return nil
 	}
@@ -109,16 +109,16 @@ func (s *resolvedStore) unclaimed() []markerr.Unclaimed {
 
 func (s *resolvedStore) holdsBack(key string) bool { return s.holds != nil && s.holds.Has(key) }
 
-func (s *resolvedStore) ahead() markerr.Ahead {
+func (s *resolvedStore) ahead() event.Ahead {
 	if s.holds == nil {
-		return markerr.Ahead{}
+		return event.Ahead{}
 	}
 	return s.holds.Summary()
 }
 
 // resolvedSink is a Sink with its optional methods. A field is nil or false if the sink lacks the method.
 type resolvedSink struct {
-	Sink
+	event.Sink
 	sizer         writeSizer
 	backlogBatch  int  // A Write may join several reads, up to this many events.
 	transactional bool // Each Write is a Kafka transaction.
@@ -133,7 +133,7 @@ type writeSizer interface {
 	NextWriteBytes(last int64) int64
 }
 
-func resolveSink(sink Sink) resolvedSink {
+func resolveSink(sink event.Sink) resolvedSink {
 	s := resolvedSink{Sink: sink}
 	s.sizer, _ = findIn[writeSizer](sink)
 	if with, ok := findIn[interface{ Transactional() bool }](sink); ok {
@@ -152,9 +152,9 @@ func resolveSink(sink Sink) resolvedSink {
 }
 
 // findIn returns the outermost T in a chain of wrapped sinks.
-func findIn[T any](sink Sink) (T, bool) {
+func findIn[T any](sink event.Sink) (T, bool) {
 	found, ok := sink.(T)
-	if wrapper, wraps := sink.(interface{ Unwrap() Sink }); !ok && wraps {
+	if wrapper, wraps := sink.(interface{ Unwrap() event.Sink }); !ok && wraps {
 		return findIn[T](wrapper.Unwrap())
 	}
 	return found, ok

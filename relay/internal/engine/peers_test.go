@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -22,10 +23,10 @@ func TestRelay_ModeSwitch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2)
-		single := func() { r.opts.Claim, r.opts.Lanes, r.group, r.relays = relay.ClaimSingle, nil, nil, 1 }
+		single := func() { r.opts.Claim, r.opts.Lanes, r.group, r.relays = event.ClaimSingle, nil, nil, 1 }
 		lanes := func() { r.share(2, true) }
 		rows := func() { // one relay: between several there is no order to hold
-			r.opts.Claim, r.opts.Lanes, r.group, r.relays, r.store.Cursor = relay.ClaimRows, nil, nil, 1, false
+			r.opts.Claim, r.opts.Lanes, r.group, r.relays, r.store.Cursor = event.ClaimRows, nil, nil, 1, false
 		}
 		var want []string
 		n := 0
@@ -73,13 +74,13 @@ func TestRelay_ModeSwitch(t *testing.T) {
 // that waits for its like says so once.
 func TestRelay_StandbyForOthers(t *testing.T) {
 	t.Parallel()
-	for claim, warned := range map[relay.ClaimMode]int{relay.ClaimRows: 3, relay.ClaimSingle: 0} {
+	for claim, warned := range map[event.ClaimMode]int{event.ClaimRows: 3, event.ClaimSingle: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 2)
-			r.opts.Claim, r.opts.Lanes, r.group, r.relays = relay.ClaimSingle, nil, nil, 1
+			r.opts.Claim, r.opts.Lanes, r.group, r.relays = event.ClaimSingle, nil, nil, 1
 			first := r.runAll()
 			synctest.Wait()
-			r.opts.Claim, r.store.Cursor = claim, r.store.Cursor && claim != relay.ClaimRows
+			r.opts.Claim, r.store.Cursor = claim, r.store.Cursor && claim != event.ClaimRows
 			second := r.runAll()
 			time.Sleep(150 * time.Second)
 			log := r.log.String()
@@ -103,11 +104,11 @@ func TestRelay_NoReminderAfterTheEnd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2)
-		r.opts.Claim = relay.ClaimSingle
+		r.opts.Claim = event.ClaimSingle
 		first := r.runAll()
 		synctest.Wait()
 		var log relaytest.SlowLog
-		r.opts.Claim, r.opts.Logger = relay.ClaimRows, slog.New(&log)
+		r.opts.Claim, r.opts.Logger = event.ClaimRows, slog.New(&log)
 		second := r.runAll()
 		time.Sleep(61*time.Second + 500*time.Millisecond) // the first line takes a second, and the minute begins behind it
 		require.Len(t, log.Lines(), 1)
@@ -134,7 +135,7 @@ func TestRelay_SweepFound(t *testing.T) {
 		var log safeBuffer
 		db := relaytest.NewFakeDB()
 		s := &sweptStore{FakeStore: db.Open(relaytest.FakeStoreOptions{})}
-		l := relay.New(relay.Options{Store: s, Sink: relaytest.NewFakeKafka(1).Sink(relaytest.FakeSinkOptions{}),
+		l := engine.New(engine.Options{Store: s, Sink: relaytest.NewFakeKafka(1).Sink(relaytest.FakeSinkOptions{}),
 			Logger: slog.New(slog.NewJSONHandler(&log, nil))})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)

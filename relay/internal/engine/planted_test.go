@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"fmt"
@@ -25,11 +25,11 @@ type planted struct {
 type change struct{ File, Old, New string }
 
 var plantedBugs = []planted{
-	{"mark before ack", []change{{"send.go", "s.sink.Write(ctx, b.recs, b.report)", `recs := append([]Record(nil), b.recs...)
+	{"mark before ack", []change{{"send.go", "s.sink.Write(ctx, b.recs, b.report)", `recs := append([]event.Record(nil), b.recs...)
 		for i := range recs {
-			b.report(i, Result{Receipt: Receipt{Topic: recs[i].Topic}})
+			b.report(i, event.Result{Receipt: event.Receipt{Topic: recs[i].Topic}})
 		}
-		s.sink.Write(ctx, recs, func(int, Result) {})`}}},
+		s.sink.Write(ctx, recs, func(int, event.Result) {})`}}},
 	{"no ORDER BY in the store", []change{{"../tests/relaytest/fake_fetch.go",
 		"slices.SortFunc(p.rows, func(a, b *fakeRow) int { return cmp.Compare(a.id, b.id) })",
 		"slices.SortFunc(p.rows, func(a, b *fakeRow) int { return cmp.Compare(a.id*7919%13, b.id*7919%13) })"}}},
@@ -40,8 +40,8 @@ var plantedBugs = []planted{
 	{"mark without the claim's condition", []change{{"../tests/relaytest/fake_store.go", "r := s.db.row(o.Row)", "r := s.db.event(o.EventID)"}, {"../tests/relaytest/fake_store.go",
 		`if r == nil || !s.applies(r, o) || o.Claim != "" && r.token != o.Claim {`, "if r == nil {"}}},
 	{"attempts counted during an outage", []change{
-		{"send_outcome.go", "outage := f.Class == ClassUnavailable || f.Class == ClassRelay", "outage := false"},
-		{"send_outcome.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}}},
+		{"send_outcome.go", "outage := f.Class == event.ClassUnavailable || f.Class == event.ClassRelay", "outage := false"},
+		{"send_outcome.go", "if f.Class != event.ClassRetriable && f.Class != event.ClassPermanent {", "if f.Class == event.ClassHeld {"}}},
 	{"late answers do not gate their key", []change{{"send_batch.go", "\t\t\tb.sender.gate.BlockLate(&e.order)\n", ""}}},
 	{"unknown settle taken for done", []change{{"mark.go", "		w.repeated = true\n", "		if w.repeated = true; true {\n			return markResult{}, nil\n		}\n"}}},
 	{"application clock for next_retry_at", []change{{"../tests/relaytest/fake_store.go",
@@ -71,9 +71,9 @@ var plantedBugs = []planted{
 	{"lanes: foreign rows are sent", []change{{"read_poller.go", "\t\tif p.owner.owns(e) {\n", "\t\tif true || p.owner.owns(e) {\n"}, {"send.go", "!s.owner.owns(e) || !s.gate.MaySend(&e.order)", "!s.gate.MaySend(&e.order)"},
 		{"../tests/relaytest/fake_transactions.go", " || !t.s.m.holds(lanes)", ""}}},
 	{"lanes: nobody fences", []change{{"../tests/relaytest/fake_transactions.go", " || !t.s.m.holds(lanes)", ""}}},
-	{"lanes: SENT does not outdo a late verdict", []change{{"../tests/relaytest/fake_store.go", "if s.o.Claim == relay.ClaimLanes && o.State", "if s.o.Claim == \"\" && o.State"}}},
-	{"lanes: SENT does not outdo DEAD", []change{{"../tests/relaytest/fake_store.go", "r.state == relay.StateFailed || r.state == relay.StateDead && !r.discarded()", "r.state == relay.StateFailed"}}},
-	{"lanes: SENT outdoes what a person gave up", []change{{"../tests/relaytest/fake_store.go", "r.state == relay.StateDead && !r.discarded()\n}", "r.state == relay.StateDead\n}"}}},
+	{"lanes: SENT does not outdo a late verdict", []change{{"../tests/relaytest/fake_store.go", "if s.o.Claim == event.ClaimLanes && o.State", "if s.o.Claim == \"\" && o.State"}}},
+	{"lanes: SENT does not outdo DEAD", []change{{"../tests/relaytest/fake_store.go", "r.state == event.StateFailed || r.state == event.StateDead && !r.discarded()", "r.state == event.StateFailed"}}},
+	{"lanes: SENT outdoes what a person gave up", []change{{"../tests/relaytest/fake_store.go", "r.state == event.StateDead && !r.discarded()\n}", "r.state == event.StateDead\n}"}}},
 	{"lanes: keys that wait are forgotten at a take-over", []change{{"../tests/relaytest/fake_lanes.go", "waits, begin = min(from, low), append(waits, more...), true", "waits, begin = min(from, low), append(waits, more[:0]...), true"}}},
 	{"lanes: a key that waited is not read again although nothing holds it", []change{{"../tests/relaytest/fake_fetch.go", "if _, shut := p.head[key]; !shut {", "if _, shut := p.head[key]; !shut && low < 0 {"}}},
 	{"lanes: a run until drained does not wait for lanes", []change{{"read_drain.go", " && !r.owner.expectsLanes()", ""}}},

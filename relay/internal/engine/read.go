@@ -1,9 +1,10 @@
-package relay
+package engine
 
 import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
 )
@@ -102,7 +103,7 @@ const claimGrace = 2 * time.Second
 // fetchContext returns the context for Fetch. With claims it outlives readCtx a little: rows claimed during shutdown
 // must be seen and released, or they would wait for the claim timeout.
 func (r *Relay) fetchContext(readCtx, drainCtx context.Context) (context.Context, context.CancelFunc) {
-	if r.o.Claim != ClaimRows {
+	if r.o.Claim != event.ClaimRows {
 		return readCtx, func() {}
 	}
 	fetchCtx, cancel := context.WithCancel(drainCtx)

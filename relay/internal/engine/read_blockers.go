@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"context"
@@ -6,18 +6,19 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// This file connects the store to the gate, which decides what blocks a key. The gate cannot import this package, so it
+// This file connects the store to the gate, which decides what blocks a key. The gate
 // has its own types for rows, and the functions at the end convert them.
 
 // snapshot tells a Fetch which rows to skip, and which keys are blocked or have reopened.
-func (p *poller) snapshot(f *Fetch) gate.Snapshot {
+func (p *poller) snapshot(f *event.Fetch) gate.Snapshot {
 	s := p.gate.Snapshot(f.HeadsOnly)
 	if s.Version != p.blockedVersion {
-		p.blocked, p.blockedVersion = appendBlocked(make([]Blocked, 0, len(s.Blocked)), s.Blocked), s.Version
+		p.blocked, p.blockedVersion = appendBlocked(make([]event.Blocked, 0, len(s.Blocked)), s.Blocked), s.Version
 	}
-	f.Busy, f.Blocked, f.Reopened = convertRows[RowID](s.Skip), p.blocked, appendBlocked(nil, s.Reopened)
+	f.Busy, f.Blocked, f.Reopened = convertRows[event.RowID](s.Skip), p.blocked, appendBlocked(nil, s.Reopened)
 	return s
 }
 
@@ -41,7 +42,7 @@ func (r *Relay) loadBlockingRows(ctx context.Context) error {
 }
 
 // readBlockingRows lists the rows that block their keys. With more than bound of them, an operator must act.
-func readBlockingRows(ctx context.Context, store Store, bound int) ([]Doubt, error) {
+func readBlockingRows(ctx context.Context, store event.Store, bound int) ([]event.Doubt, error) {
 	ds, err := store.Doubts(ctx, bound+1)
 	// Claims expire without an operator, so they do not count against the bound.
 	for limit := bound + 1; err == nil && len(ds) == limit && len(ds)-countClaims(ds) <= bound; {
@@ -52,7 +53,7 @@ func readBlockingRows(ctx context.Context, store Store, bound int) ([]Doubt, err
 		return nil, fmt.Errorf("read the blocking events: %w", err)
 	}
 	if len(ds)-countClaims(ds) > bound {
-		return nil, &SetupError{Kind: SetupConflict, Thing: "outbox",
+		return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "outbox",
 			Reason: fmt.Sprintf("more than %d events are FAILED or DEAD and block their keys", bound),
 			Fix: "fix the cause and retry them (postrider events list --status DEAD)\n" +
 				"or give up the order of their keys with relay.retry.on_dead: skip"}
@@ -60,9 +61,9 @@ func readBlockingRows(ctx context.Context, store Store, bound int) ([]Doubt, err
 	return ds, nil
 }
 
-func countClaims(ds []Doubt) (n int) {
+func countClaims(ds []event.Doubt) (n int) {
 	for _, d := range ds {
-		if d.State == StateSending {
+		if d.State == event.StateSending {
 			n++
 		}
 	}
@@ -70,7 +71,7 @@ func countClaims(ds []Doubt) (n int) {
 }
 
 // reloadBlockingRows gives the gate all blocking rows of the table. The caller holds the owner's readLock.
-func (p *poller) reloadBlockingRows(ctx context.Context) ([]Doubt, error) {
+func (p *poller) reloadBlockingRows(ctx context.Context) ([]event.Doubt, error) {
 	ds, err := p.store.Doubts(ctx, p.owner.maxBlockingRows)
 	if err == nil {
 		p.gate.AddBarriers(blockingRows(ds))
@@ -92,7 +93,7 @@ func (p *poller) recheckBlockingRows(ctx context.Context, now time.Time) error {
 	}
 	rows := p.gate.RowsToCheck(recheckRows)
 	if len(rows) > 0 {
-		still, err := p.store.StillBlocking(ctx, convertRows[RowID](rows))
+		still, err := p.store.StillBlocking(ctx, convertRows[event.RowID](rows))
 		if err != nil {
 			return err
 		}
@@ -130,9 +131,9 @@ func (p *poller) logAhead(now time.Time) {
 	}
 }
 
-func appendBlocked(to []Blocked, keys []gate.KeyRow) []Blocked {
+func appendBlocked(to []event.Blocked, keys []gate.KeyRow) []event.Blocked {
 	for _, k := range keys {
-		to = append(to, Blocked{Key: k.Key, Head: RowID(k.Row)})
+		to = append(to, event.Blocked{Key: k.Key, Head: event.RowID(k.Row)})
 	}
 	return to
 }
@@ -146,7 +147,7 @@ func convertRows[To, From ~string](rows []From) []To {
 }
 
 // blockingRows leaves out rows without a key, which block nothing.
-func blockingRows(ds []Doubt) []gate.BlockingRow {
+func blockingRows(ds []event.Doubt) []gate.BlockingRow {
 	rows := make([]gate.BlockingRow, 0, len(ds))
 	for _, d := range ds {
 		if !d.Keyless {

@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"fmt"
@@ -7,21 +7,21 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // rejectedClaims lists the rows that cannot be claimed, oldest first. It omits those that were only briefly locked.
-func (p *poller) rejectedClaims() []markerr.Unclaimed {
-	rows := slices.DeleteFunc(p.store.unclaimed(), func(u markerr.Unclaimed) bool { return !u.Confirmed })
-	slices.SortFunc(rows, func(a, b markerr.Unclaimed) int { return gate.CompareRows(a.Row, b.Row) })
+func (p *poller) rejectedClaims() []event.Unclaimed {
+	rows := slices.DeleteFunc(p.store.unclaimed(), func(u event.Unclaimed) bool { return !u.Confirmed })
+	slices.SortFunc(rows, func(a, b event.Unclaimed) int { return gate.CompareRows(a.Row, b.Row) })
 	return rows
 }
 
-func describeClaims(rows []markerr.Unclaimed) string {
+func describeClaims(rows []event.Unclaimed) string {
 	var parts []string
 	for _, u := range rows[:min(len(rows), maxLoggedRows)] {
 		parts = append(parts, fmt.Sprintf("event %.200q (row %s) to %s: %.300q",
-			u.EventID, u.Row, StateSending, u.Err))
+			u.EventID, u.Row, event.StateSending, u.Err))
 	}
 	if more := len(rows) - len(parts); more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -48,13 +49,13 @@ func (c commits) relay(t *testing.T) (readsEach float64, waits []time.Duration) 
 		}})
 		sink := relaytest.NewFakeKafka(1).Sink(relaytest.FakeSinkOptions{
 			Latency: func(string, int32) time.Duration { return 3 * time.Millisecond },
-			Check: func(r *relay.Record) *relay.Failure {
+			Check: func(r *event.Record) *event.Failure {
 				at, _ := visibleAt.Load(string(r.Key))
 				waits = append(waits, time.Since(at.(time.Time)))
 				return nil
 			},
 		})
-		r := relay.New(relay.Options{Store: store, Sink: sink, AdaptivePolling: true, BatchInterval: c.spacing})
+		r := engine.New(engine.Options{Store: store, Sink: sink, AdaptivePolling: true, BatchInterval: c.spacing})
 		if c.tailing {
 			r.SetPollInterval(500 * time.Millisecond)
 		}

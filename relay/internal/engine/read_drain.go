@@ -1,9 +1,11 @@
-package relay
+package engine
 
 import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // confirmDrained decides after an empty read whether a run with UntilDrained is over. The checks that query come last.
@@ -63,7 +65,7 @@ func (p *poller) claimsOutstanding(ctx context.Context) bool {
 		}
 		return true
 	}
-	return p.gate.AwaitsClaim() || slices.ContainsFunc(ds, func(d Doubt) bool { return d.Keyless })
+	return p.gate.AwaitsClaim() || slices.ContainsFunc(ds, func(d event.Doubt) bool { return d.Keyless })
 }
 
 // acksStalled reports whether Kafka has acknowledged nothing for the drain timeout.
@@ -74,5 +76,5 @@ func (r *Relay) acksStalled() bool {
 // notDrainedError ends a run with UntilDrained that is stuck on the given rows.
 func notDrainedError(rows string) error {
 	reason := "not drained: cannot mark " + rows
-	return &SetupError{Kind: SetupConflict, Thing: "outbox", Reason: reason, Fix: unmarkedHint}
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "outbox", Reason: reason, Fix: unmarkedHint}
 }

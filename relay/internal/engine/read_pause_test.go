@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"testing"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -52,7 +53,7 @@ func TestPoller_ReadsAgainWhenAFlowIsFree(t *testing.T) {
 				task.Signal(p.wake) // Commits do not cut the wait short.
 				defer time.AfterFunc(c.send, func() { task.Signal(p.sent) }).Stop()
 				began := time.Now()
-				p.measure(began, track([]*Event{{}}))
+				p.measure(began, track([]*event.Event{{}}))
 				p.waitForSend(t.Context())
 				require.Equal(t, c.want, time.Since(began))
 			})
@@ -64,7 +65,7 @@ func TestPoller_ALongIntervalIsReachedInStepsAfterAnAnnouncedEvent(t *testing.T)
 	p := &poller{}
 	p.override.Store(int64(5 * time.Second))
 	p.woken()
-	p.measure(time.Now(), track([]*Event{{}}))
+	p.measure(time.Now(), track([]*event.Event{{}}))
 	for _, ms := range []int64{500, 1000, 2000, 4000, 5000} {
 		require.Equal(t, ms, p.nextPause().Milliseconds())
 	}
@@ -73,10 +74,10 @@ func TestPoller_ALongIntervalIsReachedInStepsAfterAnAnnouncedEvent(t *testing.T)
 func TestPoller_ReadsBetweenCommitsOnlyWhileEventsComeDue(t *testing.T) {
 	p, start := &poller{}, time.Now()
 	p.override.Store(int64(500 * time.Millisecond))
-	p.measure(start, track([]*Event{{NotBefore: start}}))
+	p.measure(start, track([]*event.Event{{NotBefore: start}}))
 	pauseAfterCommit := func(at time.Duration) time.Duration {
 		p.woken()
-		p.measure(start.Add(at), track([]*Event{{}}))
+		p.measure(start.Add(at), track([]*event.Event{{}}))
 		return p.nextPause()
 	}
 	require.Equal(t, 30*time.Millisecond, pauseAfterCommit(59*time.Second))

@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // poller turns a Store into a stream of batches. Only the reader's goroutine changes it, except for override.
@@ -18,7 +19,7 @@ type poller struct {
 	spread  *spread
 	maxKeys int // With this many blocked keys, new events are no longer read.
 	log     *slog.Logger
-	hooks   Hooks
+	hooks   event.Hooks
 
 	// These set the pause between reads; see read_pause.go.
 	interval   time.Duration // The longest idle pause.
@@ -38,7 +39,7 @@ type poller struct {
 	errorDelay retryDelay
 
 	// These track blocked keys; see read_blockers.go.
-	blocked        []Blocked // The last snapshot's blocked keys, converted once for each version.
+	blocked        []event.Blocked // The last snapshot's blocked keys, converted once for each version.
 	blockedVersion uint64
 	recheckedAt    time.Time
 	overLimit      bool
@@ -58,7 +59,7 @@ func newPoller(o Options, store *resolvedStore, w *owner, g *gate.Gate, s *sprea
 		store: store, owner: w, gate: g, spread: s, interval: o.PollInterval, maxKeys: o.MaxBlockedKeys,
 		log: o.Logger, hooks: o.Hooks, wake: wake, more: true, adaptive: o.AdaptivePolling, spacing: o.BatchInterval,
 		sent: make(chan struct{}, 1), errorDelay: retryDelay{first: 100 * time.Millisecond, longest: 3 * time.Second},
-		claimsRows: o.Claim == ClaimRows,
+		claimsRows: o.Claim == event.ClaimRows,
 	}
 }
 
@@ -79,7 +80,7 @@ func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*tracke
 	if err := p.recheckBlockingRows(ctx, now); err != nil {
 		return nil, err
 	}
-	f := Fetch{Limit: limit, MaxBytes: maxBytes, HeadsOnly: p.tooManyBlocked()}
+	f := event.Fetch{Limit: limit, MaxBytes: maxBytes, HeadsOnly: p.tooManyBlocked()}
 	got, evs, err := p.fetch(ctx, f, now)
 	if err != nil {
 		return nil, err
@@ -95,7 +96,7 @@ func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*tracke
 
 // fetch queries the store and admits the events to the gate. It holds readLock throughout, so the lanes cannot change
 // before those events are in flight.
-func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched, evs []*tracked, err error) {
+func (p *poller) fetch(ctx context.Context, f event.Fetch, now time.Time) (got event.Fetched, evs []*tracked, err error) {
 	p.owner.readLock <- struct{}{}
 	defer func() { <-p.owner.readLock }()
 	ctx, end := p.owner.fetchContext(ctx)
@@ -135,7 +136,7 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 }
 
 // query runs the statements of one read. If one fails after the Fetch, it returns the fetched events with the error.
-func (p *poller) query(ctx context.Context, f Fetch) (got Fetched, evs []*tracked, err error) {
+func (p *poller) query(ctx context.Context, f event.Fetch) (got event.Fetched, evs []*tracked, err error) {
 	if p.strayClaims {
 		if _, err := p.reloadBlockingRows(ctx); err != nil {
 			return got, nil, err
@@ -143,7 +144,7 @@ func (p *poller) query(ctx context.Context, f Fetch) (got Fetched, evs []*tracke
 	}
 	defer func() { p.strayClaims = err != nil && p.claimsRows }()
 	if got, err = p.store.Fetch(ctx, f); err != nil {
-		return Fetched{}, nil, err
+		return event.Fetched{}, nil, err
 	}
 	evs = track(got.Events)
 	p.gate.AddBarriers(blockingRows(got.Doubts))
@@ -174,7 +175,7 @@ func (p *poller) redirect(ctx context.Context, evs []*tracked) error {
 	if p.store.redirector == nil {
 		return nil
 	}
-	var rows []RowID
+	var rows []event.RowID
 	for _, e := range evs {
 		if e.RetryCount > 0 {
 			rows = append(rows, e.Row)

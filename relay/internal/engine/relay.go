@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/share/budget"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -19,21 +21,21 @@ import (
 // Options configures a Relay. Store, Sink and Router.Default are required.
 type Options struct {
 	Name  string // relay.name, in logs
-	Store Store
-	Sink  Sink
-	Claim ClaimMode // defaults to ClaimSingle
+	Store event.Store
+	Sink  event.Sink
+	Claim event.ClaimMode // defaults to ClaimSingle
 	// Lanes and LaneCount are required with ClaimLanes, for which Store is a LaneStore.
-	Lanes     Lanes
+	Lanes     event.Lanes
 	LaneCount int32
 	// Flows, when set, replace Sink. They send concurrently, each the events of its own share of the keys.
-	Flows []Sink
+	Flows []event.Sink
 	// SpreadFrom is how many events must wait for one flow before the others help it (claim: lanes). With 0, each lane
 	// always uses its own flow.
 	SpreadFrom int
 
-	Router Router
-	Encode Encoder
-	Retry  Backoff
+	Router record.Router
+	Encode record.Encoder
+	Retry  event.Backoff
 	OnDead string // OnDeadHold (default) or OnDeadSkip
 	// DeadLetterTopic, when set, also gets a copy of each event that becomes DEAD.
 	DeadLetterTopic string
@@ -58,22 +60,22 @@ type Options struct {
 	// rows cannot be marked and nothing has moved for DrainTimeout, Run returns a SetupError that names them.
 	UntilDrained bool
 
-	Hooks  Hooks        // defaults to none
+	Hooks  event.Hooks  // defaults to none
 	Logger *slog.Logger // defaults to silence
 }
 
 func (o Options) withDefaults() Options {
 	if o.Claim == "" {
-		o.Claim = ClaimSingle
+		o.Claim = event.ClaimSingle
 	}
 	if o.Router.Default.Empty() {
-		o.Router.Default = MustTemplate(DefaultTopic)
+		o.Router.Default = record.MustTemplate(record.DefaultTopic)
 	}
-	if o.Claim != ClaimLanes {
+	if o.Claim != event.ClaimLanes {
 		o.LaneCount = 0
 	}
 	if len(o.Flows) == 0 {
-		o.Flows = []Sink{o.Sink}
+		o.Flows = []event.Sink{o.Sink}
 	}
 	if o.Batch <= 0 {
 		o.Batch = 3000
@@ -140,8 +142,8 @@ func New(o Options) *Relay {
 	events = max(events, 3*sinks[0].backlogBatch)
 	r.budget = budget.New(budget.Amount{Events: events, Bytes: 3 * o.BatchBytes})
 	r.gate = gate.NewGate(gate.Options{
-		SkipDead: o.OnDead == OnDeadSkip, OpaqueRows: store.opaqueRows, HeldByStore: store.holdsBack,
-		Lanes: o.LaneCount, LaneOf: LaneOf, OnReopen: r.Wake,
+		SkipDead: o.OnDead == event.OnDeadSkip, OpaqueRows: store.opaqueRows, HeldByStore: store.holdsBack,
+		Lanes: o.LaneCount, LaneOf: event.LaneOf, OnReopen: r.Wake,
 	})
 	r.owner = newOwner(o, store, r.gate, r.Wake, r.maxBlockingRows(), &r.status)
 	r.spread = newSpread(o, r.gate, r.longestQueue)
@@ -201,7 +203,7 @@ func (r *Relay) run(ctx context.Context) error {
 	if former != nil {
 		r.o.Logger.Info("the table is free, taking over", "from", *former)
 	}
-	if r.o.Claim != ClaimLanes {
+	if r.o.Claim != event.ClaimLanes {
 		if err := r.loadBlockingRows(ctx); err != nil {
 			r.closeAll(ctx)
 			return err
@@ -267,12 +269,12 @@ func (r *Relay) runStages(ctx context.Context, lost <-chan struct{}) error {
 // runLanes stays in the lane group until everything is settled, so that the lanes of events in flight at shutdown do
 // not move before those are marked.
 func (r *Relay) runLanes(lanesCtx context.Context, stopReading func()) error {
-	if r.o.Claim != ClaimLanes {
+	if r.o.Claim != event.ClaimLanes {
 		return nil
 	}
 	defer stopReading()
 	if err := r.o.Lanes.Run(lanesCtx, r.owner); err != nil {
-		if AsSetup(err) != nil { // It names its own subject.
+		if event.AsSetup(err) != nil { // It names its own subject.
 			return err
 		}
 		return fmt.Errorf("join the lane group: %w", err)
@@ -300,9 +302,18 @@ func (r *Relay) closeAll(ctx context.Context) {
 	for _, s := range r.o.Flows {
 		_ = s.Close(ctx)
 	}
-	if r.o.Claim == ClaimLanes {
+	if r.o.Claim == event.ClaimLanes {
 		ended, cancel := context.WithCancel(ctx)
 		cancel()
 		_ = r.o.Lanes.Run(ended, r.owner)
 	}
 }
+
+type noHooks struct{}
+
+func (noHooks) Sent(*event.Event, event.Receipt, time.Duration, time.Duration) {}
+func (noHooks) Failed(*event.Event, *event.Failure, event.State)               {}
+func (noHooks) Lost(int)                                                       {}
+func (noHooks) Reclaimed(int)                                                  {}
+func (noHooks) LanesOwned(int)                                                 {}
+func (noHooks) Fenced(int)                                                     {}

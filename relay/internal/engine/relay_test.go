@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -36,7 +38,7 @@ func TestPromise_P6(t *testing.T) {
 				r.store.Cursor = seed%2 == 0
 				r.opts.Batch = []int{1, 3, 50, 2000}[seed/2%4]
 				r.opts.DeadLetterTopic = []string{"", "dead"}[seed/8%2]
-				r.opts.OnDead = []string{relay.OnDeadHold, relay.OnDeadSkip}[seed/16%2]
+				r.opts.OnDead = []string{event.OnDeadHold, event.OnDeadSkip}[seed/16%2]
 				if seed%5 > 2 {
 					r.share(3, seed%5 == 3)
 				}
@@ -47,12 +49,12 @@ func TestPromise_P6(t *testing.T) {
 					}
 					return 0
 				}
-				r.sink.Answer = func(rec *relay.Record, _ int32) *relay.Failure {
+				r.sink.Answer = func(rec *event.Record, _ int32) *event.Failure {
 					id := eventID(rec)
 					if !strings.HasPrefix(id, "bad") {
 						return nil
 					}
-					return []*relay.Failure{retriable(), permanent(), nil}[dice.draw(id).IntN(3)]
+					return []*event.Failure{retriable(), permanent(), nil}[dice.draw(id).IntN(3)]
 				}
 				ls := r.runAll()
 				committed := map[string]time.Duration{}
@@ -136,10 +138,10 @@ func TestPromise_P8_LateBytes(t *testing.T) {
 func TestPromise_P10(t *testing.T) {
 	everyWay(t, 2, func(t *testing.T, r *rig) {
 		var n atomic.Int64
-		r.refuse(func(id string) *relay.Failure {
-			return []*relay.Failure{nil, retriable(), permanent(), unavailable()}[n.Add(1)%4]
+		r.refuse(func(id string) *event.Failure {
+			return []*event.Failure{nil, retriable(), permanent(), unavailable()}[n.Add(1)%4]
 		})
-		r.opts.DeadLetterTopic, r.opts.Encode.Envelope = "dead", relay.EnvelopeJSON
+		r.opts.DeadLetterTopic, r.opts.Encode.Envelope = "dead", record.EnvelopeJSON
 		tx := r.db.Begin()
 		for i := range 40 {
 			row := r.row(fmt.Sprintf("k%d-%03d", i%7, i))
@@ -170,7 +172,7 @@ func TestRelay_UntilDrained(t *testing.T) {
 		case err := <-l.done:
 			require.NoError(r, err)
 		case <-time.After(time.Hour):
-			require.Fail(r, "no end", relay.Leftovers(l.Relay))
+			require.Fail(r, "no end", engine.Leftovers(l.Relay))
 		}
 		return time.Since(began)
 	}
@@ -217,7 +219,7 @@ func TestRelay_UntilDrained(t *testing.T) {
 	})
 	t.Run("an outage, without a key too", func(t *testing.T) {
 		virtual(t, 1, func(t *testing.T, r *rig) {
-			r.refuse(func(string) *relay.Failure {
+			r.refuse(func(string) *event.Failure {
 				if time.Since(r.start) < time.Minute {
 					return unavailable()
 				}
@@ -232,8 +234,8 @@ func TestRelay_UntilDrained(t *testing.T) {
 	})
 	t.Run("not what waits for its next attempt", func(t *testing.T) {
 		virtual(t, 1, func(t *testing.T, r *rig) {
-			r.opts.Retry = relay.Backoff{Initial: 10 * time.Minute}
-			r.refuse(func(id string) *relay.Failure {
+			r.opts.Retry = event.Backoff{Initial: 10 * time.Minute}
+			r.refuse(func(id string) *event.Failure {
 				if id == "K-1" {
 					return retriable()
 				}
@@ -241,8 +243,8 @@ func TestRelay_UntilDrained(t *testing.T) {
 			})
 			r.commit("K-1", "L-1", "K-2")
 			require.Less(t, drain(r), 10*time.Second)
-			require.Equal(t, relay.StateFailed, r.state("K-1").State)
-			require.Equal(t, relay.StateNew, r.state("K-2").State)
+			require.Equal(t, event.StateFailed, r.state("K-1").State)
+			require.Equal(t, event.StateNew, r.state("K-2").State)
 			require.Equal(t, []string{"L-1"}, r.arrived("t"))
 		})
 	})
@@ -256,13 +258,13 @@ func TestRelay_UntilDrained(t *testing.T) {
 				return f
 			}
 			tries := map[string]int{}
-			r.refuse(func(id string) *relay.Failure {
+			r.refuse(func(id string) *event.Failure {
 				if tries[id]++; tries[id] == 1 {
-					return &relay.Failure{Class: relay.ClassPermanent, Code: "X", Text: "x", Grace: 4 * time.Second}
+					return &event.Failure{Class: event.ClassPermanent, Code: "X", Text: "x", Grace: 4 * time.Second}
 				}
 				return nil
 			})
-			r.opts.Retry = relay.Backoff{Initial: time.Second}
+			r.opts.Retry = event.Backoff{Initial: time.Second}
 			r.commit("K-1", "K-2", "K-3")
 			drain(r)
 			require.Empty(t, r.db.Pending())
@@ -278,7 +280,7 @@ func TestRelay_MaxBlockedKeys(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, r *rig) {
 		r.opts.MaxBlockedKeys, r.opts.Batch = 3, 2
 		var healed atomic.Bool
-		r.refuse(func(id string) *relay.Failure {
+		r.refuse(func(id string) *event.Failure {
 			switch {
 			case strings.HasPrefix(id, "dead"):
 				return permanent()
@@ -287,7 +289,7 @@ func TestRelay_MaxBlockedKeys(t *testing.T) {
 			}
 			return nil
 		})
-		r.opts.Retry = relay.Backoff{Max: time.Second, MaxAttempts: 1000}
+		r.opts.Retry = event.Backoff{Max: time.Second, MaxAttempts: 1000}
 		r.commit("dead1-1", "dead2-1", "failed1-1", "dead3-1", "dead4-1")
 		l := r.run()
 		time.Sleep(5 * time.Second)
@@ -318,14 +320,14 @@ func TestRelay_TooManyDoubts(t *testing.T) {
 			ids[i] = fmt.Sprintf("k%d-1", i)
 		}
 		r.commit(ids...)
-		dead := relay.StateDead
+		dead := event.StateDead
 		for _, id := range ids {
 			r.db.Edit(id, relaytest.Edit{State: &dead})
 		}
 		l := r.run()
-		setup := relay.AsSetup(<-l.done)
+		setup := event.AsSetup(<-l.done)
 		require.NotNil(t, setup)
-		require.Equal(t, relay.SetupConflict, setup.Kind)
+		require.Equal(t, event.SetupConflict, setup.Kind)
 		require.Contains(t, setup.Error(), "on_dead: skip")
 	})
 }
@@ -363,7 +365,7 @@ func TestRelay_StoppedWithMarksUnwritten(t *testing.T) {
 			}
 			return f
 		}
-		r.refuse(func(id string) *relay.Failure {
+		r.refuse(func(id string) *event.Failure {
 			if id == "K-2" {
 				return retriable()
 			}
@@ -376,8 +378,8 @@ func TestRelay_StoppedWithMarksUnwritten(t *testing.T) {
 		time.Sleep(time.Second)
 		r.end(l)
 		require.Contains(t, r.log.String(), "stopped before all rows were marked")
-		require.Equal(t, relay.StateNew, r.state("K-1").State)
-		require.Equal(t, relay.StateNew, r.state("K-2").State)
+		require.Equal(t, event.StateNew, r.state("K-1").State)
+		require.Equal(t, event.StateNew, r.state("K-2").State)
 	})
 }
 
@@ -392,7 +394,7 @@ func TestRelay_OwnershipLost(t *testing.T) {
 			}
 			return f
 		}
-		r.refuse(func(id string) *relay.Failure {
+		r.refuse(func(id string) *event.Failure {
 			if strings.HasPrefix(id, "bad") {
 				return retriable()
 			}
@@ -403,9 +405,9 @@ func TestRelay_OwnershipLost(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		lost.Store(true)
 		require.True(t, l.store.LoseOwnership())
-		require.ErrorIs(t, <-l.done, relay.ErrOwnershipLost)
-		require.Equal(t, relay.StateSent, r.state("good-1").State)
-		require.Equal(t, relay.StateNew, r.state("bad-1").State, "a verdict is the new owner's to write")
+		require.ErrorIs(t, <-l.done, engine.ErrOwnershipLost)
+		require.Equal(t, event.StateSent, r.state("good-1").State)
+		require.Equal(t, event.StateNew, r.state("bad-1").State, "a verdict is the new owner's to write")
 		l.stop()
 	})
 }
@@ -449,9 +451,9 @@ func TestRelay_StopWhileWaiting(t *testing.T) {
 // DEAD when the grace is over.
 func TestRelay_Grace(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, r *rig) {
-		r.sink.Check = func(rec *relay.Record) *relay.Failure {
+		r.sink.Check = func(rec *event.Record) *event.Failure {
 			if rec.Topic == "never" || time.Since(r.start) < 40*time.Second {
-				return &relay.Failure{Class: relay.ClassPermanent, Code: "UNKNOWN_TOPIC_OR_PARTITION", Text: "no topic", Grace: time.Minute}
+				return &event.Failure{Class: event.ClassPermanent, Code: "UNKNOWN_TOPIC_OR_PARTITION", Text: "no topic", Grace: time.Minute}
 			}
 			return nil
 		}
@@ -462,14 +464,14 @@ func TestRelay_Grace(t *testing.T) {
 		tx.Insert(r.row("K-1"), never, r.row("K-2"))
 		tx.Commit()
 		time.Sleep(30 * time.Second)
-		require.Equal(t, relay.StateFailed, r.state("K-1").State)
+		require.Equal(t, event.StateFailed, r.state("K-1").State)
 		require.Zero(t, r.state("K-1").Attempts)
 		require.Equal(t, "[unavailable] UNKNOWN_TOPIC_OR_PARTITION: no topic", r.state("K-1").LastError, "it may still come")
 		time.Sleep(20 * time.Second)
 		require.Equal(t, []string{"K-1", "K-2"}, r.arrived("t"))
-		require.Equal(t, relay.StateFailed, r.state("N-1").State)
+		require.Equal(t, event.StateFailed, r.state("N-1").State)
 		time.Sleep(20 * time.Second)
-		require.Equal(t, relay.StateDead, r.state("N-1").State)
+		require.Equal(t, event.StateDead, r.state("N-1").State)
 		require.Equal(t, 1, r.state("N-1").Attempts)
 		require.Equal(t, "[permanent] UNKNOWN_TOPIC_OR_PARTITION: no topic", r.state("N-1").LastError)
 		r.end(l)
@@ -487,10 +489,10 @@ func TestRelay_ClaimAged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 1)
-		r.opts.Claim, r.opts.ClaimTimeout, r.store.ClaimTimeout, r.opts.Batch = relay.ClaimRows, 10*time.Second, 10*time.Second, 1
-		r.refuse(func(string) *relay.Failure {
+		r.opts.Claim, r.opts.ClaimTimeout, r.store.ClaimTimeout, r.opts.Batch = event.ClaimRows, 10*time.Second, 10*time.Second, 1
+		r.refuse(func(string) *event.Failure {
 			if time.Since(r.start) < 30*time.Second {
-				return &relay.Failure{Class: relay.ClassRelay, Code: "SASL_AUTHENTICATION_FAILED", Text: "no"}
+				return &event.Failure{Class: event.ClassRelay, Code: "SASL_AUTHENTICATION_FAILED", Text: "no"}
 			}
 			return nil
 		})
@@ -501,7 +503,7 @@ func TestRelay_ClaimAged(t *testing.T) {
 		heir := r.run()
 		time.Sleep(time.Minute)
 		require.ElementsMatch(t, []string{"K-1", "L-1", "M-1"}, r.arrived("t"), "each once")
-		require.Empty(t, relay.Leftovers(stuck.Relay))
+		require.Empty(t, engine.Leftovers(stuck.Relay))
 		r.end(stuck)
 		r.end(heir)
 	})
@@ -551,7 +553,7 @@ func TestRelay_MarksInOrder(t *testing.T) {
 			synctest.Wait() // no mark is written between two looks
 			waits := map[int]string{}
 			for i, id := range ids {
-				if r.state(id).State != relay.StateSent {
+				if r.state(id).State != event.StateSent {
 					waits[i%keys] = id
 				} else if first, ok := waits[i%keys]; ok {
 					require.Fail(t, "a later event was marked first", "%s before %s", id, first)
@@ -576,7 +578,7 @@ func TestRelay_PartitionBusyWithoutKey(t *testing.T) {
 		tx.Insert(relaytest.NewRow{EventID: "keyless", Topic: "t"})
 		tx.Commit()
 		time.Sleep(5 * time.Second)
-		require.Equal(t, relay.StateFailed, r.state("keyless").State)
+		require.Equal(t, event.StateFailed, r.state("keyless").State)
 		require.Zero(t, r.state("keyless").Attempts)
 		time.Sleep(15 * time.Second)
 		require.Len(t, r.arrived("t"), 2)

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -23,12 +24,12 @@ type rig struct {
 	kafka *relaytest.FakeKafka
 	store relaytest.FakeStoreOptions
 	sink  relaytest.FakeSinkOptions
-	opts  relay.Options
+	opts  engine.Options
 	log   safeBuffer
 	seen  counter
 	start time.Time
 	lives int
-	wrap  func(*relaytest.FakeStore) relay.Store // optional
+	wrap  func(*relaytest.FakeStore) event.Store // optional
 
 	relays int  // that runAll starts
 	exact  bool // with lanes: in transactions
@@ -41,7 +42,7 @@ const rigSession = 6 * time.Second
 func newRig(t *testing.T, partitions int32) *rig {
 	r := &rig{T: t, db: relaytest.NewFakeDB(), kafka: relaytest.NewFakeKafka(partitions), start: time.Now()}
 	r.store.Name = "outbox"
-	r.opts = relay.Options{Hooks: &r.seen, Logger: slog.New(slog.NewJSONHandler(&r.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
+	r.opts = engine.Options{Hooks: &r.seen, Logger: slog.New(slog.NewJSONHandler(&r.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 	return r
 }
 
@@ -49,13 +50,13 @@ func newRig(t *testing.T, partitions int32) *rig {
 func (r *rig) share(relays int, exact bool) {
 	const lanes = 8
 	r.relays, r.exact, r.store.Cursor = relays, exact, true
-	r.opts.Claim, r.opts.LaneCount, r.store.Lanes = relay.ClaimLanes, lanes, lanes
+	r.opts.Claim, r.opts.LaneCount, r.store.Lanes = event.ClaimLanes, lanes, lanes
 	r.group = relaytest.NewFakeGroup(r.kafka, lanes, rigSession, 10*time.Second)
 }
 
 // life is one relay of a rig.
 type life struct {
-	*relay.Relay
+	*engine.Relay
 	store  *relaytest.FakeStore
 	sinks  []producer
 	member *relaytest.FakeMember // with lanes
@@ -85,7 +86,7 @@ func (r *rig) run() *life {
 		o.Store = r.wrap(l.store)
 	}
 	l.produce(r, &o)
-	l.Relay = relay.New(o)
+	l.Relay = engine.New(o)
 	ctx, cancel := context.WithCancel(context.Background())
 	l.stop = cancel
 	ended := make(chan struct{})
@@ -101,7 +102,7 @@ func (r *rig) run() *life {
 }
 
 // produce gives the relay its ways to Kafka.
-func (l *life) produce(r *rig, o *relay.Options) {
+func (l *life) produce(r *rig, o *engine.Options) {
 	if r.group == nil {
 		sink := r.kafka.Sink(r.sink)
 		l.sinks, o.Sink = []producer{sink}, sink
@@ -162,7 +163,7 @@ func blocked(ls []*life) (n int) {
 func (r *rig) idle(ls ...*life) {
 	r.Helper()
 	for _, l := range ls {
-		require.Empty(r, relay.Leftovers(l.Relay))
+		require.Empty(r, engine.Leftovers(l.Relay))
 	}
 }
 
@@ -221,30 +222,30 @@ func (r *rig) at(topic, id string) time.Duration {
 }
 
 func (r *rig) retry(ids ...string) {
-	_, _, err := r.db.Open(relaytest.FakeStoreOptions{}).Retry(context.Background(), relay.Filter{EventIDs: ids}, false)
+	_, _, err := r.db.Open(relaytest.FakeStoreOptions{}).Retry(context.Background(), event.Filter{EventIDs: ids}, false)
 	require.NoError(r, err)
 }
 
 func (r *rig) discard(ids ...string) {
-	_, _, err := r.db.Open(relaytest.FakeStoreOptions{}).Discard(context.Background(), relay.Filter{EventIDs: ids}, "by hand", false)
+	_, _, err := r.db.Open(relaytest.FakeStoreOptions{}).Discard(context.Background(), event.Filter{EventIDs: ids}, "by hand", false)
 	require.NoError(r, err)
 }
 
 // refuse makes the sink refuse events by id while the function says so.
-func (r *rig) refuse(f func(id string) *relay.Failure) {
-	r.sink.Answer = func(rec *relay.Record, _ int32) *relay.Failure { return f(eventID(rec)) }
+func (r *rig) refuse(f func(id string) *event.Failure) {
+	r.sink.Answer = func(rec *event.Record, _ int32) *event.Failure { return f(eventID(rec)) }
 }
 
-func retriable() *relay.Failure {
-	return &relay.Failure{Class: relay.ClassRetriable, Code: "INVALID_RECORD", Text: "not now"}
+func retriable() *event.Failure {
+	return &event.Failure{Class: event.ClassRetriable, Code: "INVALID_RECORD", Text: "not now"}
 }
 
-func permanent() *relay.Failure {
-	return &relay.Failure{Class: relay.ClassPermanent, Code: "MESSAGE_TOO_LARGE", Text: "too large"}
+func permanent() *event.Failure {
+	return &event.Failure{Class: event.ClassPermanent, Code: "MESSAGE_TOO_LARGE", Text: "too large"}
 }
 
-func unavailable() *relay.Failure {
-	return &relay.Failure{Class: relay.ClassUnavailable, Code: "NOT_ENOUGH_REPLICAS", Text: "outage"}
+func unavailable() *event.Failure {
+	return &event.Failure{Class: event.ClassUnavailable, Code: "NOT_ENOUGH_REPLICAS", Text: "outage"}
 }
 
 // silentUntil is a Silence of one topic ("" for all) until a moment after the rig's start.
@@ -264,13 +265,13 @@ type counter struct {
 	failed                map[string]int // by event, class and what it became
 }
 
-func (c *counter) Sent(*relay.Event, relay.Receipt, time.Duration, time.Duration) {
+func (c *counter) Sent(*event.Event, event.Receipt, time.Duration, time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.sent++
 }
 
-func (c *counter) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
+func (c *counter) Failed(e *event.Event, f *event.Failure, next event.State) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.failed == nil {

@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"context"
@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
-	"github.com/postrider/postrider/relay/internal/event/rowtag"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share/budget"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -181,8 +181,8 @@ func (s *sender) writeBatch(ctx context.Context, evs []*tracked) (resend []*trac
 			s.returnUnsent(e)
 		default:
 			b.outs = s.handleFailure(b.outs, failedEvent{e, rec.Topic, failure})
-			b.encodeDeferred = b.encodeDeferred || failure.Class == ClassUnavailable
-			b.progressed = b.progressed || failure.Class != ClassUnavailable
+			b.encodeDeferred = b.encodeDeferred || failure.Class == event.ClassUnavailable
+			b.progressed = b.progressed || failure.Class != event.ClassUnavailable
 		}
 	}
 	if len(b.recs) > 0 {
@@ -198,19 +198,19 @@ func (s *sender) claimHalfExpired(e *tracked) bool {
 }
 
 // encode routes and encodes an event.
-func (s *sender) encode(e *tracked) (Record, *Failure) {
+func (s *sender) encode(e *tracked) (event.Record, *event.Failure) {
 	if e.Malformed != nil {
-		return Record{}, &Failure{Class: ClassPermanent, Code: "ROW_MALFORMED", Text: e.Malformed.Error(),
+		return event.Record{}, &event.Failure{Class: event.ClassPermanent, Code: "ROW_MALFORMED", Text: e.Malformed.Error(),
 			Hint: "fix the row, then run postrider events retry EVENT_ID"}
 	}
 	d, failure := s.o.Router.Route(e.Event)
 	if failure != nil {
-		return Record{Topic: d.Topic}, failure
+		return event.Record{Topic: d.Topic}, failure
 	}
 	rec, failure := s.o.Encode.Encode(e.Event, d)
 	rec.Topic, rec.EventKey = d.Topic, e.Key
 	if s.owner.laneCount > 0 {
-		rec.Row, rec.Event, rec.Lane = e.Row, HashEvent(rowtag.Join(e.ID, e.Tag)), e.order.Lane
+		rec.Row, rec.Event, rec.Lane = e.Row, event.HashEvent(event.Identity(e.ID, e.Tag)), e.order.Lane
 	}
 	return rec, failure
 }
@@ -220,8 +220,8 @@ func (s *sender) encode(e *tracked) (Record, *Failure) {
 func (s *sender) returnUnsent(e *tracked) {
 	s.gate.BlockReturning(&e.order)
 	if e.Claim != "" {
-		s.settle.push([]pendingMark{{event: e, out: Outcome{
-			Row: e.Row, EventID: e.ID, Tag: e.Tag, Claim: e.Claim, From: e.State, State: StateNew}}})
+		s.settle.push([]pendingMark{{event: e, out: event.Outcome{
+			Row: e.Row, EventID: e.ID, Tag: e.Tag, Claim: e.Claim, From: e.State, State: event.StateNew}}})
 		return
 	}
 	s.gate.Return(&e.order)

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
@@ -12,11 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // growingSink allows a backlog four times the batch, and records the size of each Write.
 type growingSink struct {
-	relay.Sink
+	event.Sink
 	took      time.Duration
 	throttled int // The brokers throttle the Write with this number, counted from 1.
 	failing   int // So many Writes fail at the start.
@@ -35,7 +36,7 @@ func (s *growingSink) ThrottledSince(at time.Time) bool {
 	return s.throttledAt.After(at)
 }
 
-func (s *growingSink) Write(ctx context.Context, recs []relay.Record, report func(int, relay.Result)) {
+func (s *growingSink) Write(ctx context.Context, recs []event.Record, report func(int, event.Result)) {
 	time.Sleep(s.took)
 	s.mu.Lock()
 	if s.sizes = append(s.sizes, len(recs)); len(s.sizes) == s.throttled {
@@ -48,14 +49,14 @@ func (s *growingSink) Write(ctx context.Context, recs []relay.Record, report fun
 		return
 	}
 	for i := range recs {
-		report(i, relay.Result{Failure: unavailable()})
+		report(i, event.Result{Failure: unavailable()})
 	}
 }
 
 // slowReads keeps the reader from filling the queues while a transaction lasts.
-type slowReads struct{ relay.Store }
+type slowReads struct{ event.Store }
 
-func (s slowReads) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (s slowReads) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	time.Sleep(60 * time.Millisecond)
 	return s.Store.Fetch(ctx, f)
 }
@@ -66,11 +67,11 @@ func (s *growingSink) drain(t *testing.T) func(prefix string, events int) []int 
 	s.Sink = r.kafka.Sink(r.sink)
 	r.opts.Store, r.opts.Sink, r.opts.Batch = r.db.Open(r.store), s, 10
 	if s.twoFlows {
-		r.opts.Store, r.opts.Sink, r.opts.Flows = slowReads{r.opts.Store}, nil, []relay.Sink{s, s}
+		r.opts.Store, r.opts.Sink, r.opts.Flows = slowReads{r.opts.Store}, nil, []event.Sink{s, s}
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- relay.New(r.opts).Run(ctx) }()
+	go func() { done <- engine.New(r.opts).Run(ctx) }()
 	t.Cleanup(func() {
 		stop()
 		require.NoError(t, <-done)

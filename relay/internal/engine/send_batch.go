@@ -1,9 +1,11 @@
-package relay
+package engine
 
 import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // batchWrite is one Write of ordinary records, with its results.
@@ -32,10 +34,10 @@ func newBatchWrite(s *sender, n int) *batchWrite {
 type failedEvent struct {
 	event   *tracked
 	topic   string
-	failure *Failure
+	failure *event.Failure
 }
 
-func (b *batchWrite) add(e *tracked, rec Record) {
+func (b *batchWrite) add(e *tracked, rec event.Record) {
 	b.events, b.topics, b.recs = append(b.events, e), append(b.topics, rec.Topic), append(b.recs, rec)
 }
 
@@ -46,7 +48,7 @@ func (b *batchWrite) hasKey(key *string) bool {
 
 // report takes the result of one record. A failure is handled only after Write has returned, because its outcome
 // depends on the earlier records of its key, and results arrive in any order.
-func (b *batchWrite) report(i int, r Result) {
+func (b *batchWrite) report(i int, r event.Result) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	e, topic := b.take(i), b.topics[i]
@@ -56,12 +58,12 @@ func (b *batchWrite) report(i int, r Result) {
 		b.sender.handleLateResult(e, topic, r, b.started)
 	case r.Failure == nil:
 		b.outs, b.progressed = append(b.outs, b.sender.handleAck(e, r, b.started)), true
-	case r.Failure.Class == ClassRelay:
-		b.sender.reportFailure(e, topic, r.Failure, StateNew)
+	case r.Failure.Class == event.ClassRelay:
+		b.sender.reportFailure(e, topic, r.Failure, event.StateNew)
 		b.resend = append(b.resend, e)
 	default:
 		b.failed = append(b.failed, failedEvent{e, topic, r.Failure})
-		b.progressed = b.progressed || r.Failure.Class != ClassUnavailable && r.Failure.Class != ClassFenced
+		b.progressed = b.progressed || r.Failure.Class != event.ClassUnavailable && r.Failure.Class != event.ClassFenced
 	}
 }
 
@@ -98,7 +100,7 @@ func overtakes(e *tracked, resend []*tracked) bool {
 }
 
 // handleLateResult settles an event whose result arrived after Write had returned.
-func (s *sender) handleLateResult(e *tracked, topic string, r Result, started time.Time) {
+func (s *sender) handleLateResult(e *tracked, topic string, r event.Result, started time.Time) {
 	var outs []pendingMark
 	if r.Failure == nil {
 		outs = append(outs, s.handleAck(e, r, started))

@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"testing"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share/budget"
 )
 
@@ -27,7 +28,7 @@ func TestSender_WaitsForMoreReadsOnlyInABacklog(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &sender{o: Options{Batch: 4}, sink: resolvedSink{backlogBatch: c.backlogBatch}, queue: budget.NewQueue[*tracked]()}
-			read := func() { s.queue.Push(track([]*Event{{}, {}, {}, {}})) }
+			read := func() { s.queue.Push(track([]*event.Event{{}, {}, {}, {}})) }
 			s.backlog.Store(c.backlog)
 			read()
 			defer time.AfterFunc(c.nextRead, read).Stop()

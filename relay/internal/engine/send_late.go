@@ -1,9 +1,10 @@
-package relay
+package engine
 
 import (
 	"context"
 	"sync"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -17,7 +18,7 @@ const (
 
 // lateEvents holds the events whose result is late. sender.mu guards it.
 type lateEvents struct {
-	events    map[RowID]*tracked
+	events    map[event.RowID]*tracked
 	bytes     int64
 	maxEvents int
 	maxBytes  int64
@@ -25,7 +26,7 @@ type lateEvents struct {
 
 func newLateEvents(o Options) lateEvents {
 	return lateEvents{
-		events:    map[RowID]*tracked{},
+		events:    map[event.RowID]*tracked{},
 		maxEvents: max(maxLateBatches*o.Batch, minLateEvents),
 		maxBytes:  maxLateBatches * o.BatchBytes,
 	}
@@ -34,7 +35,7 @@ func newLateEvents(o Options) lateEvents {
 // sinkWrite matches the results of one Sink.Write to its events. It serves ordinary and dead-letter records alike.
 type sinkWrite struct {
 	sender *sender
-	recs   []Record // A record is cleared once it is reported, so that a late one does not keep the others in memory.
+	recs   []event.Record // A record is cleared once it is reported, so that a late one does not keep the others in memory.
 
 	mu       sync.Mutex // It is held while a result is handled, since the sink reports from any goroutine.
 	events   []*tracked // By record. An entry is nil once it is reported.
@@ -42,14 +43,14 @@ type sinkWrite struct {
 }
 
 func newSinkWrite(s *sender, size int) sinkWrite {
-	return sinkWrite{sender: s, recs: make([]Record, 0, size), events: make([]*tracked, 0, size)}
+	return sinkWrite{sender: s, recs: make([]event.Record, 0, size), events: make([]*tracked, 0, size)}
 }
 
 // take returns the event of a reported record. It returns nil if the result must be ignored, because the event was
 // reported before or was given up at shutdown. The caller holds the lock.
 func (w *sinkWrite) take(i int) *tracked {
 	e := w.events[i]
-	w.events[i], w.recs[i] = nil, Record{}
+	w.events[i], w.recs[i] = nil, event.Record{}
 	if e != nil && w.returned && !w.sender.removeLate(e) {
 		return nil
 	}
@@ -70,15 +71,15 @@ func (w *sinkWrite) markReturned() {
 // its whole batch in memory.
 func (s *sender) addLate(e *tracked) *tracked {
 	s.budget.Release(e.takeShare())
-	detached := *e
+	detached := e.clone()
 	s.mu.Lock()
-	s.late.events[detached.Row] = &detached
+	s.late.events[detached.Row] = detached
 	s.late.bytes += detached.Size()
 	s.status.unsettled.Add(1)
 	n := len(s.late.events)
 	s.mu.Unlock()
 	s.status.late(n)
-	return &detached
+	return detached
 }
 
 // removeLate forgets a late event. It reports false if dropLate has already given the event up.
@@ -143,7 +144,7 @@ func (s *sender) lateCount() int {
 func (s *sender) dropLate() {
 	s.mu.Lock()
 	left := s.late.events
-	s.late.events, s.late.bytes = map[RowID]*tracked{}, 0
+	s.late.events, s.late.bytes = map[event.RowID]*tracked{}, 0
 	s.mu.Unlock()
 	if len(left) == 0 {
 		return

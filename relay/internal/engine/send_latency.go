@@ -1,8 +1,10 @@
-package relay
+package engine
 
 import (
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // maxKeptDelays bounds the memory for failed events that are discarded, or that another relay sends.
@@ -12,7 +14,7 @@ const maxKeptDelays = 10_000
 // the Delay of the first attempt is kept here.
 type latencies struct {
 	mu     sync.Mutex
-	delays map[RowID]keptDelay
+	delays map[event.RowID]keptDelay
 }
 
 type keptDelay struct {
@@ -20,19 +22,19 @@ type keptDelay struct {
 	delay time.Duration
 }
 
-func (l *latencies) failed(e *tracked, next State) {
-	if next == StateNew && e.Delay == 0 { // An outage would fill the map with events that need no entry.
+func (l *latencies) failed(e *tracked, next event.State) {
+	if next == event.StateNew && e.Delay == 0 { // An outage would fill the map with events that need no entry.
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if kept, ok := l.delays[e.Row]; ok && kept.event == HashEvent(e.ID) {
+	if kept, ok := l.delays[e.Row]; ok && kept.event == event.HashEvent(e.ID) {
 		return
 	}
 	if l.delays == nil || len(l.delays) == maxKeptDelays {
-		l.delays = map[RowID]keptDelay{}
+		l.delays = map[event.RowID]keptDelay{}
 	}
-	l.delays[e.Row] = keptDelay{HashEvent(e.ID), e.Delay}
+	l.delays[e.Row] = keptDelay{event.HashEvent(e.ID), e.Delay}
 }
 
 // acked returns the event's latency, or 0 if it has no creation time.
@@ -43,7 +45,7 @@ func (l *latencies) acked(e *tracked, now time.Time) time.Duration {
 	delay := e.Delay
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if kept, ok := l.delays[e.Row]; ok && kept.event == HashEvent(e.ID) {
+	if kept, ok := l.delays[e.Row]; ok && kept.event == event.HashEvent(e.ID) {
 		delay = kept.delay
 		delete(l.delays, e.Row)
 	}

@@ -1,17 +1,19 @@
-package relay
+package engine
 
 import (
 	"context"
 	"log/slog"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // reportSent passes an acknowledged event to the hooks and the log.
-func (s *sender) reportSent(e *tracked, r Receipt, now, started time.Time) {
+func (s *sender) reportSent(e *tracked, r event.Receipt, now, started time.Time) {
 	s.o.Hooks.Sent(e.Event, r, s.latencies.acked(e, now), now.Sub(started))
 	level, message := slog.LevelDebug, "event sent"
-	if e.RetryCount > 0 || e.State == StateFailed {
+	if e.RetryCount > 0 || e.State == event.StateFailed {
 		level, message = slog.LevelInfo, "event sent after a failure or replay"
 	}
 	if s.o.Logger.Enabled(context.Background(), level) {
@@ -21,26 +23,26 @@ func (s *sender) reportSent(e *tracked, r Receipt, now, started time.Time) {
 }
 
 // reportFailure passes a failure to the hooks and the log. It never logs the payload.
-func (s *sender) reportFailure(e *tracked, topic string, f *Failure, next State) {
+func (s *sender) reportFailure(e *tracked, topic string, f *event.Failure, next event.State) {
 	s.o.Hooks.Failed(e.Event, f, next)
 	s.latencies.failed(e, next)
 	first := s.status.failed(f)
 	level, message := slog.LevelWarn, "event failed; it will be retried"
 	class, tries := f.Class, e.RetryCount
-	if next == StateDead || f.Class == ClassRetriable {
+	if next == event.StateDead || f.Class == event.ClassRetriable {
 		tries++ // The mark is about to count this attempt.
-	} else if f.Class == ClassPermanent {
-		class = ClassUnavailable // The cause may pass within the grace period.
+	} else if f.Class == event.ClassPermanent {
+		class = event.ClassUnavailable // The cause may pass within the grace period.
 	}
 	switch {
-	case next == StateDead:
+	case next == event.StateDead:
 		level, message = slog.LevelError, "event is DEAD; an operator must retry or discard it"
-	case next == StateNew || f.Class != ClassRetriable:
+	case next == event.StateNew || f.Class != event.ClassRetriable:
 		if !first {
 			return // Log an outage or a missing topic once, not for every event and attempt.
 		}
 		message = "cannot publish: " + f.Text + "; events wait and are retried without using up attempts"
-		if f.Class == ClassPermanent && f.Grace > 0 {
+		if f.Class == event.ClassPermanent && f.Grace > 0 {
 			message = "cannot publish: " + f.Text + "; its events become DEAD if this lasts " + f.Grace.String()
 		}
 	}
@@ -48,7 +50,7 @@ func (s *sender) reportFailure(e *tracked, topic string, f *Failure, next State)
 	if topic != "" {
 		attrs = append(attrs, "topic", topic)
 	}
-	if next != StateDead && f.Class == ClassPermanent && f.Grace > 0 {
+	if next != event.StateDead && f.Class == event.ClassPermanent && f.Grace > 0 {
 		attrs = append(attrs, "dead_after", f.Grace.String()) // It counts from the first rejection.
 	}
 	s.o.Logger.Log(context.Background(), level, message, attrs...)
@@ -64,7 +66,7 @@ func eventAttrs(e *tracked, tries int) []any {
 }
 
 // traceID returns the trace id of a W3C traceparent header, or "" if there is none.
-func traceID(e *Event) string {
+func traceID(e *event.Event) string {
 	for _, h := range e.Headers {
 		if h.Name == "traceparent" {
 			if parts := strings.Split(string(h.Value), "-"); len(parts) >= 4 && len(parts[1]) == 32 {

@@ -1,58 +1,55 @@
-package relay
+package engine
 
 import (
 	"math/rand/v2"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
 
-// CodePartitionBusy is the Failure.Code of a record for a partition that has not responded to an earlier write. The
-// event was not sent, and waits in memory for that response.
-const CodePartitionBusy = "PARTITION_BUSY"
-
 // handleAck reports an acknowledged event and returns its mark.
-func (s *sender) handleAck(e *tracked, r Result, started time.Time) pendingMark {
+func (s *sender) handleAck(e *tracked, r event.Result, started time.Time) pendingMark {
 	now := time.Now()
 	s.status.acked(now)
 	s.resetGrace(r.Receipt.Topic)
 	s.reportSent(e, r.Receipt, now, started)
-	return pendingMark{event: e, marked: r.Marked, out: Outcome{
-		Row: e.Row, EventID: e.ID, Tag: e.Tag, Claim: e.Claim, From: e.State, State: StateSent, Receipt: r.Receipt}}
+	return pendingMark{event: e, marked: r.Marked, out: event.Outcome{
+		Row: e.Row, EventID: e.ID, Tag: e.Tag, Claim: e.Claim, From: e.State, State: event.StateSent, Receipt: r.Receipt}}
 }
 
 // handleFailure decides what becomes of an event that was not acknowledged, and appends its mark to outs if the row
 // must change. The key is blocked here, before any later event of it can be sent.
 func (s *sender) handleFailure(outs []pendingMark, r failedEvent) []pendingMark {
 	e, f := r.event, r.failure
-	outage := f.Class == ClassUnavailable || f.Class == ClassRelay
+	outage := f.Class == event.ClassUnavailable || f.Class == event.ClassRelay
 	switch {
-	case f.Class == ClassHeld && e.Key != nil, f.Class == ClassFenced, !s.owner.owns(e):
+	case f.Class == event.ClassHeld && e.Key != nil, f.Class == event.ClassFenced, !s.owner.owns(e):
 		// The event is behind a failed one, or it is for the lane's new owner to send.
 		s.returnUnsent(e)
 		return outs
 	case !s.gate.MayFail(&e.order):
 		// An earlier event of the key is unsettled, so this failure must not reach the table.
-		s.o.Hooks.Failed(e.Event, f, StateNew)
+		s.o.Hooks.Failed(e.Event, f, event.StateNew)
 		s.returnUnsent(e)
 		return outs
 	case outage && e.Key != nil:
 		// An outage is not the event's fault, so its row stays unchanged, however long the outage lasts and however
 		// often the event is tried.
-		s.reportFailure(e, r.topic, f, StateNew)
+		s.reportFailure(e, r.topic, f, event.StateNew)
 		s.gate.BlockUnavailable(&e.order, r.topic, s.retryAfterOutage(e, f))
 		s.returnUnsent(e)
 		return outs
 	}
-	out := Outcome{Row: e.Row, EventID: e.ID, Tag: e.Tag, Claim: e.Claim, From: e.State}
+	out := event.Outcome{Row: e.Row, EventID: e.ID, Tag: e.Tag, Claim: e.Claim, From: e.State}
 	s.decideOutcome(&out, e, f, r.topic)
 	if e.redirected {
 		out.LastError = redirect.Note(e.Topic) + ": " + out.LastError
 	}
 	s.gate.BlockFailed(&e.order, gate.State(out.State))
 	s.reportFailure(e, r.topic, f, out.State)
-	if out.State == StateDead && s.o.DeadLetterTopic != "" {
+	if out.State == event.StateDead && s.o.DeadLetterTopic != "" {
 		s.queueDeadLetter(pendingMark{event: e, out: out}, f, r.topic)
 		return outs
 	}
@@ -61,11 +58,11 @@ func (s *sender) handleFailure(outs []pendingMark, r failedEvent) []pendingMark 
 
 // retryAfterOutage returns when to try an event again. A sink reports a partition as busy for a while after a failed write.
 // An event refused for that reason is retried with those of that write, or the two waits would add up.
-func (s *sender) retryAfterOutage(e *tracked, f *Failure) time.Time {
+func (s *sender) retryAfterOutage(e *tracked, f *event.Failure) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at := time.Now().Add(unavailableWait)
-	if f.Code != CodePartitionBusy {
+	if f.Code != event.CodePartitionBusy {
 		s.outageRetry = at
 	} else if e.readAt.Before(s.outageRetry) {
 		return s.outageRetry
@@ -74,28 +71,28 @@ func (s *sender) retryAfterOutage(e *tracked, f *Failure) time.Time {
 }
 
 // decideOutcome chooses between FAILED and DEAD, and whether the failure uses an attempt.
-func (s *sender) decideOutcome(out *Outcome, e *tracked, f *Failure, topic string) {
+func (s *sender) decideOutcome(out *event.Outcome, e *tracked, f *event.Failure, topic string) {
 	out.LastError = f.Error()
-	if f.Class != ClassRetriable && f.Class != ClassPermanent {
+	if f.Class != event.ClassRetriable && f.Class != event.ClassPermanent {
 		// An event without a key cannot wait in the gate, so the table schedules its retry.
-		out.State, out.RetryAfter = StateFailed, max(0, time.Until(s.retryAfterOutage(e, f)))
+		out.State, out.RetryAfter = event.StateFailed, max(0, time.Until(s.retryAfterOutage(e, f)))
 		return
 	}
 	wait, more := s.o.Retry.Next(e.RetryCount+1, rand.Float64())
 	switch {
-	case f.Class == ClassPermanent && (f.Grace <= 0 || s.graceOver(topic, f.Grace)):
-		out.State, out.Attempt = StateDead, true
-	case f.Class == ClassPermanent:
+	case f.Class == event.ClassPermanent && (f.Grace <= 0 || s.graceOver(topic, f.Grace)):
+		out.State, out.Attempt = event.StateDead, true
+	case f.Class == event.ClassPermanent:
 		// The cause may pass within the grace period, as when a topic is being created. Retry soon, without using an
 		// attempt.
 		waiting := *f
-		waiting.Class = ClassUnavailable
+		waiting.Class = event.ClassUnavailable
 		out.LastError = waiting.Error()
-		out.State, out.RetryAfter = StateFailed, min(f.Grace/4, 5*time.Second)
+		out.State, out.RetryAfter = event.StateFailed, min(f.Grace/4, 5*time.Second)
 	case !more:
-		out.State, out.Attempt = StateDead, true
+		out.State, out.Attempt = event.StateDead, true
 	default:
-		out.State, out.Attempt, out.RetryAfter = StateFailed, true, wait
+		out.State, out.Attempt, out.RetryAfter = event.StateFailed, true, wait
 	}
 }
 

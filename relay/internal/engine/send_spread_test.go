@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"strconv"
@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // spreading is a spread over two flows and four lanes, for which as many events wait as the test says.
@@ -19,7 +20,7 @@ type spreading struct {
 
 func newSpreading() *spreading {
 	s := &spreading{}
-	o := Options{Flows: make([]Sink, 2), LaneCount: 4, SpreadFrom: 10}
+	o := Options{Flows: make([]event.Sink, 2), LaneCount: 4, SpreadFrom: 10}
 	s.spread = newSpread(o, gate.NewGate(gate.Options{Lanes: o.LaneCount}), func() int { return s.waiting })
 	return s
 }
@@ -28,7 +29,7 @@ func newSpreading() *spreading {
 func (s *spreading) read(more bool, lanes ...int32) (evs []*tracked) {
 	s.assign(more, len(lanes), time.Now())
 	for _, lane := range lanes {
-		evs = append(evs, &tracked{Event: &Event{}, order: gate.Event{Row: gate.RowID(strconv.Itoa(int(lane))), Lane: lane}})
+		evs = append(evs, &tracked{Event: &event.Event{}, order: gate.Event{Row: gate.RowID(strconv.Itoa(int(lane))), Lane: lane}})
 		s.gate.Admit([]*gate.Event{&evs[len(evs)-1].order})
 	}
 	return evs
@@ -89,12 +90,12 @@ func TestSpread_LaneAtWorkKeepsItsFlow(t *testing.T) {
 // TestSpread_WithoutLanes and with SpreadFrom 0 nothing changes: each lane has its flow.
 func TestSpread_WithoutLanes(t *testing.T) {
 	t.Parallel()
-	still := newSpread(Options{Flows: make([]Sink, 2), LaneCount: 3}, gate.NewGate(gate.Options{Lanes: 3}), func() int { return 0 })
+	still := newSpread(Options{Flows: make([]event.Sink, 2), LaneCount: 3}, gate.NewGate(gate.Options{Lanes: 3}), func() int { return 0 })
 	still.assign(false, 0, time.Now())
 	require.Equal(t, []int32{0, 1, 0}, still.flowOf)
-	single := newSpread(Options{Flows: make([]Sink, 2), SpreadFrom: 10}, gate.NewGate(gate.Options{Lanes: 0}), func() int { return 0 })
+	single := newSpread(Options{Flows: make([]event.Sink, 2), SpreadFrom: 10}, gate.NewGate(gate.Options{Lanes: 0}), func() int { return 0 })
 	single.assign(true, 0, time.Now())
-	require.EqualValues(t, 1, single.flow(&tracked{Event: &Event{}, order: gate.Event{Lane: 1}}))
+	require.EqualValues(t, 1, single.flow(&tracked{Event: &event.Event{}, order: gate.Event{Lane: 1}}))
 }
 
 func TestSpread_AllFlowsAfterALargeRead(t *testing.T) {

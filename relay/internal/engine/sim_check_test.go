@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -15,7 +16,7 @@ func discarded(r relaytest.FakeRow) bool { return strings.HasPrefix(r.LastError,
 
 // act is a person who looks at dead events now and then.
 func (w *world) act(over <-chan struct{}) {
-	admin := w.db.Open(relaytest.FakeStoreOptions{StoreOptions: relay.StoreOptions{Name: "people"}})
+	admin := w.db.Open(relaytest.FakeStoreOptions{StoreOptions: event.StoreOptions{Name: "people"}})
 	for i := 0; ; i++ {
 		r := w.draw("person", i)
 		select {
@@ -24,18 +25,18 @@ func (w *world) act(over <-chan struct{}) {
 		case <-time.After(time.Duration(r.Int64N(int64(10 * time.Second)))):
 		}
 		for _, row := range w.db.Pending() {
-			if row.State != relay.StateDead || discarded(row) {
+			if row.State != event.StateDead || discarded(row) {
 				continue
 			}
-			one := relay.Filter{EventIDs: []string{row.EventID}}
+			one := event.Filter{EventIDs: []string{row.EventID}}
 			switch n := r.IntN(8); {
 			case n < 2:
 				_, _, _ = admin.Retry(context.Background(), one, false)
 			case n < 4:
 				w.giveUp(admin, one)
-			case n == 4 && w.onDead == relay.OnDeadHold && row.Key != nil && !(w.lanes > 0 && w.cursor):
+			case n == 4 && w.onDead == event.OnDeadHold && row.Key != nil && !(w.lanes > 0 && w.cursor):
 				// Else no gate leads back to it: a relay that takes the lane over begins to read behind it.
-				s := relay.StateNew
+				s := event.StateNew
 				w.db.Edit(row.EventID, relaytest.Edit{State: &s})
 			case n == 5:
 				w.mu.Lock()
@@ -48,12 +49,12 @@ func (w *world) act(over <-chan struct{}) {
 }
 
 // giveUp discards dead events, as a person does.
-func (w *world) giveUp(admin relay.Admin, f relay.Filter) {
+func (w *world) giveUp(admin event.Admin, f event.Filter) {
 	_, _, _ = admin.Discard(context.Background(), f, "not needed", false)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, row := range w.db.Pending() {
-		if row.State == relay.StateDead && discarded(row) {
+		if row.State == event.StateDead && discarded(row) {
 			w.givenUp[row.EventID] = true
 		}
 	}
@@ -70,7 +71,7 @@ func (w *world) checkDead() {
 		}
 	}
 	for _, row := range w.db.Pending() {
-		if row.State == relay.StateDead && !discarded(row) && sent[row.EventID] {
+		if row.State == event.StateDead && !discarded(row) && sent[row.EventID] {
 			w.fail("P9: event %s is DEAD and yet in its topic: %v", row.EventID, row)
 		}
 	}
@@ -79,7 +80,7 @@ func (w *world) checkDead() {
 // checkMemory holds P8: a relay with nothing to do holds nothing.
 func (w *world) checkMemory(ss []*session) {
 	for _, s := range ss {
-		if left := relay.Leftovers(s.relay); left != "" {
+		if left := engine.Leftovers(s.relay); left != "" {
 			w.fail("P8: %s is idle and holds %s", s.name, left)
 		}
 	}
@@ -111,7 +112,7 @@ func (w *world) check1() {
 					continue
 				}
 				seen[id] = append(seen[id], arrival{id, r.At, r.Acked})
-				if first[id] || !c.serial || !w.ordered() || w.wasDead[id] && w.onDead == relay.OnDeadSkip {
+				if first[id] || !c.serial || !w.ordered() || w.wasDead[id] && w.onDead == event.OnDeadSkip {
 					continue
 				}
 				// Without transactions a record that is under way when its lane goes to another relay may arrive late. When a
@@ -169,12 +170,12 @@ func (w *world) checkEvent(id string, c commit, seen []arrival) {
 		w.fail("P08: event %s has %d attempts and was told %d verdicts", id, row.Attempts, w.verdicts[id])
 	}
 	switch row.State {
-	case relay.StateSent:
+	case event.StateSent:
 		if len(seen) == 0 {
 			w.fail("P1, P9: event %s is SENT and in no topic", id)
 		}
 		w.checkReceipt(id, row)
-	case relay.StateDead:
+	case event.StateDead:
 		if w.verdicts[id] == 0 || row.LastError == "" {
 			w.fail("P9: event %s is DEAD without a verdict: %v", id, row)
 		}

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -23,7 +24,7 @@ type session struct {
 	slot  int
 	name  string
 	sinks []*watchedSink
-	relay *relay.Relay
+	relay *engine.Relay
 
 	member *relaytest.FakeMember // claim: lanes
 	stop   context.CancelFunc
@@ -31,7 +32,7 @@ type session struct {
 	err    error // of Run; to be read after done
 
 	mu       sync.Mutex
-	inFlight map[relay.RowID]string // read and not settled: event ids
+	inFlight map[event.RowID]string // read and not settled: event ids
 	stopping bool
 	still    time.Time // until then the process does nothing
 	hurt     bool      // a call to the store went wrong after the stop
@@ -40,19 +41,19 @@ type session struct {
 }
 
 func (w *world) open(slot, life int, drained bool) *session {
-	s := &session{w: w, slot: slot, name: fmt.Sprintf("relay-%d-%d", slot, life), done: make(chan struct{}), inFlight: map[relay.RowID]string{}}
+	s := &session{w: w, slot: slot, name: fmt.Sprintf("relay-%d-%d", slot, life), done: make(chan struct{}), inFlight: map[event.RowID]string{}}
 	s.FakeStore = w.db.Open(relaytest.FakeStoreOptions{
-		StoreOptions: relay.StoreOptions{Name: "outbox", Relay: s.name, Claim: w.claim, Lanes: w.lanes, OnDead: w.onDead, ClaimTimeout: 20 * time.Second},
+		StoreOptions: event.StoreOptions{Name: "outbox", Relay: s.name, Claim: w.claim, Lanes: w.lanes, OnDead: w.onDead, ClaimTimeout: 20 * time.Second},
 		Cursor:       w.cursor, NewHeads: w.newHeads, Fault: s.fault,
 	})
-	o := relay.Options{
+	o := engine.Options{
 		Name: s.name, Store: s, Claim: w.claim, OnDead: w.onDead, DeadLetterTopic: w.deadTopic,
-		Retry: relay.Backoff{Initial: time.Second, Max: 8 * time.Second, MaxAttempts: w.attempts},
+		Retry: event.Backoff{Initial: time.Second, Max: 8 * time.Second, MaxAttempts: w.attempts},
 		Batch: w.batch, BatchBytes: w.bytes, MaxBlockedKeys: w.maxBlocked, ClaimTimeout: 20 * time.Second,
 		DrainTimeout: w.drain, UntilDrained: drained, Hooks: hooks{w}, Logger: s.logger(),
 	}
 	s.produce(&o)
-	s.relay = relay.New(o)
+	s.relay = engine.New(o)
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stop = cancel
 	go func() {
@@ -71,7 +72,7 @@ func (s *session) logger() *slog.Logger {
 }
 
 // produce gives the relay its way to Kafka.
-func (s *session) produce(o *relay.Options) {
+func (s *session) produce(o *engine.Options) {
 	w := s.w
 	so := relaytest.FakeSinkOptions{
 		Patience: w.patience, Check: w.check, Written: w.written, Shuffle: w.shuffle,
@@ -79,7 +80,7 @@ func (s *session) produce(o *relay.Options) {
 			return w.latency(topic, partition) + s.standsStill()
 		},
 		Silence: func(_ string, partition int32) time.Duration { return w.silence(s.slot, partition) },
-		Answer:  func(r *relay.Record, partition int32) *relay.Failure { return w.answer(s.slot, r, partition) },
+		Answer:  func(r *event.Record, partition int32) *event.Failure { return w.answer(s.slot, r, partition) },
 	}
 	if w.group == nil {
 		s.sinks = []*watchedSink{watch(s, w.kafka.Sink(so))}
@@ -152,7 +153,7 @@ func (s *session) fault(c relaytest.FakeCall) (f relaytest.FakeFault) {
 }
 
 // Own keeps account of when lanes were taken.
-func (s *session) Own(ctx context.Context, lanes []relay.OwnLane) error {
+func (s *session) Own(ctx context.Context, lanes []event.OwnLane) error {
 	s.w.mu.Lock()
 	took := map[int32]time.Time{}
 	for _, l := range lanes {
@@ -170,16 +171,16 @@ func (s *session) Own(ctx context.Context, lanes []relay.OwnLane) error {
 // takenLate says whether a verdict on an event was on its way when this relay took the lane. world.mu
 // is held.
 func (s *session) takenLate(key string, j judging) bool {
-	return s.w.lanes > 0 && j.late(s.took[relay.LaneOf(key, s.w.lanes)])
+	return s.w.lanes > 0 && j.late(s.took[event.LaneOf(key, s.w.lanes)])
 }
 
 // Fetch keeps account of what is in flight.
-func (s *session) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (s *session) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	got, err := s.FakeStore.Fetch(ctx, f)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.inFlight
-	s.inFlight = map[relay.RowID]string{}
+	s.inFlight = map[event.RowID]string{}
 	for _, row := range f.Busy {
 		if id, known := was[row]; known {
 			s.inFlight[row] = id
@@ -192,7 +193,7 @@ func (s *session) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, erro
 }
 
 // Settle keeps account of what is in flight.
-func (s *session) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+func (s *session) Settle(ctx context.Context, outs []event.Outcome) ([]event.RowID, error) {
 	if s.w.rejectsMark(outs) {
 		s.noteRejected(outs)
 		return nil, errConstraint
@@ -207,11 +208,11 @@ func (s *session) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.Row
 	defer s.w.mu.Unlock()
 	for _, o := range outs {
 		row, there := s.w.db.Row(o.EventID)
-		if there && s.w.sent[o.EventID] && row.State != relay.StateSent {
+		if there && s.w.sent[o.EventID] && row.State != event.StateSent {
 			s.w.fail("P9: event %s was SENT and is %s after a mark of %s", o.EventID, row.State, s.name)
 		}
-		s.w.sent[o.EventID] = row.State == relay.StateSent
-		if there && s.w.givenUp[o.EventID] && row.State != relay.StateDead {
+		s.w.sent[o.EventID] = row.State == event.StateSent
+		if there && s.w.givenUp[o.EventID] && row.State != event.StateDead {
 			s.w.fail("P9: event %s was given up by a person and is %s after a mark of %s", o.EventID, row.State, s.name)
 		}
 		if err == nil {
@@ -255,7 +256,7 @@ func (s *session) end(how int) {
 		if s.LoseOwnership() {
 			s.excuse()
 			s.wait()
-			if !errors.Is(s.err, relay.ErrOwnershipLost) {
+			if !errors.Is(s.err, engine.ErrOwnershipLost) {
 				s.w.fail("Run ended with %v when the ownership was lost", s.err)
 			}
 			return
@@ -294,7 +295,7 @@ func (s *session) wait() {
 	select {
 	case <-s.done:
 	case <-time.After(limit):
-		s.w.fail("Run did not end within %s of its stop: %s", limit, relay.Leftovers(s.relay))
+		s.w.fail("Run did not end within %s of its stop: %s", limit, engine.Leftovers(s.relay))
 	}
 }
 

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"fmt"
@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // scenario is what a seed stands for: the shape of the table and of the load, and which faults there
@@ -15,7 +15,7 @@ import (
 type scenario struct {
 	seed uint64
 
-	claim    relay.ClaimMode
+	claim    event.ClaimMode
 	relays   int
 	cursor   bool
 	newHeads bool
@@ -79,20 +79,20 @@ func newScenario(seed uint64) scenario {
 	sometimes := func(p float64) bool { return r.Float64() < p }
 	pick := func(of ...int) int { return of[r.IntN(len(of))] }
 	s := scenario{
-		seed: seed, claim: relay.ClaimSingle, relays: 1 + r.IntN(2), cursor: sometimes(0.5), newHeads: sometimes(0.2),
+		seed: seed, claim: event.ClaimSingle, relays: 1 + r.IntN(2), cursor: sometimes(0.5), newHeads: sometimes(0.2),
 		skew: time.Duration(r.IntN(7200)-3600) * time.Second,
 		keys: pick(1, 3, 8, 20), writers: pick(1, 3, 6), events: pick(30, 80, 150), partitions: int32(pick(1, 2, 4)),
 		span:  time.Duration(pick(20, 60, 150)) * time.Second,
 		batch: pick(1, 2, 3, 7, 20, 100), bytes: 1 << 20, maxBlocked: 1000,
 		patience: time.Duration(pick(100, 300, 1000)) * time.Millisecond,
 		drain:    time.Duration(pick(1, 5, 30)) * time.Second,
-		onDead:   relay.OnDeadHold, attempts: pick(2, 3, 5), drained: sometimes(0.3), shuffle: sometimes(0.5),
+		onDead:   event.OnDeadHold, attempts: pick(2, 3, 5), drained: sometimes(0.3), shuffle: sometimes(0.5),
 	}
 	if sometimes(0.25) {
-		s.claim, s.relays, s.cursor = relay.ClaimRows, 1+r.IntN(3), false
+		s.claim, s.relays, s.cursor = event.ClaimRows, 1+r.IntN(3), false
 	}
 	if sometimes(0.3) {
-		s.onDead = relay.OnDeadSkip
+		s.onDead = event.OnDeadSkip
 	}
 	if sometimes(0.3) {
 		s.deadTopic = "dead"
@@ -115,7 +115,7 @@ func newLaneScenario(seed uint64) scenario {
 	s := newScenario(seed)
 	r := rand.New(rand.NewPCG(seed, 0x1A9E5))
 	pick := func(of ...int) int { return of[r.IntN(len(of))] }
-	s.claim, s.relays, s.cursor = relay.ClaimLanes, 1+r.IntN(4), r.IntN(2) == 0
+	s.claim, s.relays, s.cursor = event.ClaimLanes, 1+r.IntN(4), r.IntN(2) == 0
 	s.lanes, s.flows = int32(pick(1, 2, 5, 16)), 1+r.IntN(3)
 	s.session = time.Duration(pick(3, 6, 10)) * time.Second
 	if r.IntN(2) == 0 {
@@ -203,7 +203,7 @@ func (s *scenario) calm() time.Duration {
 // ordered says whether the scenario promises order. With claims written there is order only while one
 // relay holds every claim: a claim that was orphaned comes back after its successors.
 func (s *scenario) ordered() bool {
-	return s.claim == relay.ClaimSingle || s.claim == relay.ClaimLanes || s.relays == 1 && s.ends == 0 && s.dbFlaky == 0 && len(s.dbOutages) == 0 && !s.drained
+	return s.claim == event.ClaimSingle || s.claim == event.ClaimLanes || s.relays == 1 && s.ends == 0 && s.dbFlaky == 0 && len(s.dbOutages) == 0 && !s.drained
 }
 
 // draw is the dice for one thing, named by parts.

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -131,7 +132,7 @@ func (w *world) stopAll(ss []*session) {
 // settleDown lets the relays finish without faults, with people who give up what is dead.
 func (w *world) settleDown(last *[]*session) {
 	const limit = 30 * time.Minute
-	people := w.db.Open(relaytest.FakeStoreOptions{StoreOptions: relay.StoreOptions{Name: "people"}})
+	people := w.db.Open(relaytest.FakeStoreOptions{StoreOptions: event.StoreOptions{Name: "people"}})
 	if w.lanes > 0 && !w.plain {
 		time.Sleep(time.Minute)
 		w.checkDead()
@@ -145,7 +146,7 @@ func (w *world) settleDown(last *[]*session) {
 		if w.drained {
 			w.drain1(life)
 		}
-		w.giveUp(people, relay.Filter{})
+		w.giveUp(people, event.Filter{})
 		time.Sleep(2 * time.Second)
 	}
 	if w.drained { // for the checks of what a running relay holds
@@ -157,8 +158,8 @@ func (w *world) settleDown(last *[]*session) {
 // makeRoom gives up what is dead when so many keys are blocked that nothing new is read.
 func (w *world) makeRoom() {
 	if w.maxBlocked < 100 {
-		people := w.db.Open(relaytest.FakeStoreOptions{StoreOptions: relay.StoreOptions{Name: "people"}})
-		w.giveUp(people, relay.Filter{})
+		people := w.db.Open(relaytest.FakeStoreOptions{StoreOptions: event.StoreOptions{Name: "people"}})
+		w.giveUp(people, event.Filter{})
 	}
 }
 
@@ -173,7 +174,7 @@ func (w *world) drain1(life int) {
 		case <-time.After(5 * time.Second):
 			w.makeRoom()
 		case <-limit:
-			w.fail("a run until drained does not end: %s; %v", relay.Leftovers(s.relay), w.db.Pending())
+			w.fail("a run until drained does not end: %s; %v", engine.Leftovers(s.relay), w.db.Pending())
 			s.end(0)
 			return
 		}
@@ -182,10 +183,10 @@ func (w *world) drain1(life int) {
 	if s.err != nil {
 		w.fail("a run until drained ended with %v", s.err)
 	}
-	heads := map[string]relay.RowID{} // by key, the first row that holds it
+	heads := map[string]event.RowID{} // by key, the first row that holds it
 	for _, r := range w.db.Pending() {
 		// What is SENDING was claimed, perhaps by a read whose answer was lost, and is due when the claim expires.
-		holds := r.State == relay.StateFailed || r.State == relay.StateSending || r.State == relay.StateDead && w.onDead == relay.OnDeadHold && !discarded(r)
+		holds := r.State == event.StateFailed || r.State == event.StateSending || r.State == event.StateDead && w.onDead == event.OnDeadHold && !discarded(r)
 		if r.Key != nil && holds && heads[*r.Key] == "" {
 			heads[*r.Key] = r.ID
 		}
@@ -196,9 +197,9 @@ func (w *world) drain1(life int) {
 	}
 	for _, r := range w.db.Pending() {
 		free := r.Key == nil || heads[*r.Key] == "" || heads[*r.Key] == r.ID
-		due := r.State == relay.StateNew || r.State == relay.StateFailed && r.DueAt.Before(w.db.Now().Add(-seen))
+		due := r.State == event.StateNew || r.State == event.StateFailed && r.DueAt.Before(w.db.Now().Add(-seen))
 		blameless := strings.HasPrefix(r.LastError, "[unavailable]") || strings.HasPrefix(r.LastError, "[relay]")
-		if r.State == relay.StateFailed && blameless && free && r.DueAt.After(began.Add(3*time.Second)) {
+		if r.State == event.StateFailed && blameless && free && r.DueAt.After(began.Add(3*time.Second)) {
 			w.fail("a run until drained ended before an outage was over: %v", r)
 		}
 		if due && free && w.maxBlocked > 100 {
@@ -210,7 +211,7 @@ func (w *world) drain1(life int) {
 // pending counts events that still have a way to go.
 func (w *world) pending() (n int) {
 	for _, r := range w.db.Pending() {
-		if !(r.State == relay.StateDead && discarded(r)) {
+		if !(r.State == event.StateDead && discarded(r)) {
 			n++
 		}
 	}

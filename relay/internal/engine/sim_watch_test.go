@@ -1,11 +1,11 @@
-package relay_test
+package engine_test
 
 import (
 	"context"
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // watchedSink holds at every Write what the gates promise: nothing of a key is handed over while an
@@ -23,7 +23,7 @@ type watchedSink struct {
 
 // producer is a sink that can be killed.
 type producer interface {
-	relay.Sink
+	event.Sink
 	Kill()
 }
 
@@ -31,7 +31,7 @@ func watch(relay *session, sink producer) *watchedSink {
 	return &watchedSink{producer: sink, w: relay.w, relay: relay, owed: map[string]bool{}, given: map[string][]time.Time{}}
 }
 
-func (s *watchedSink) Write(ctx context.Context, recs []relay.Record, report func(int, relay.Result)) {
+func (s *watchedSink) Write(ctx context.Context, recs []event.Record, report func(int, event.Result)) {
 	ids := make([]string, len(recs))
 	for i := range recs {
 		if recs[i].Topic != s.w.deadTopic {
@@ -39,7 +39,7 @@ func (s *watchedSink) Write(ctx context.Context, recs []relay.Record, report fun
 		}
 	}
 	s.look(ids)
-	s.producer.Write(ctx, recs, func(i int, r relay.Result) {
+	s.producer.Write(ctx, recs, func(i int, r event.Result) {
 		s.mu.Lock()
 		delete(s.owed, ids[i])
 		s.mu.Unlock()
@@ -85,7 +85,7 @@ func (s *watchedSink) lookAt(id string) {
 		if c.key != this.key || c.seq >= this.seq {
 			continue
 		}
-		passed := s.w.wasDead[other] && s.w.onDead == relay.OnDeadSkip // its key went on without it: a retry has no place among the others
+		passed := s.w.wasDead[other] && s.w.onDead == event.OnDeadSkip // its key went on without it: a retry has no place among the others
 		if s.owed[other] && !passed {
 			s.w.fail("P3: event %s of key %s was handed over while %s had no answer", id, c.key, other)
 		}
@@ -93,18 +93,18 @@ func (s *watchedSink) lookAt(id string) {
 		if s.w.pauses > 0 && len(s.given[other]) > 0 || s.relay.takenLate(c.key, s.w.judged[other]) {
 			continue // its verdict is that of a relay that had lost it: one that stood still, or whose mark was on its way for long
 		}
-		if row.State == relay.StateFailed && !passed {
+		if row.State == event.StateFailed && !passed {
 			s.w.fail("P3: event %s of key %s was handed over while %s was FAILED", id, c.key, other)
 		}
 	}
 }
 
 // judges notes what becomes of verdicts.
-func (w *world) judges(outs []relay.Outcome, j judging) {
+func (w *world) judges(outs []event.Outcome, j judging) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, o := range outs {
-		if o.State == relay.StateFailed || o.State == relay.StateDead {
+		if o.State == event.StateFailed || o.State == event.StateDead {
 			w.judged[o.EventID] = j
 		}
 	}
@@ -112,14 +112,14 @@ func (w *world) judges(outs []relay.Outcome, j judging) {
 
 // checkVerdict holds that a verdict reaches the table only when no earlier event of the key is still to
 // come: a relay that starts anew would hold that one behind the later. w.mu is held.
-func (w *world) checkVerdict(o relay.Outcome) {
+func (w *world) checkVerdict(o event.Outcome) {
 	this := w.ledger[o.EventID]
-	if !w.ordered() || w.pauses > 0 || !this.serial || o.State != relay.StateFailed && o.State != relay.StateDead {
+	if !w.ordered() || w.pauses > 0 || !this.serial || o.State != event.StateFailed && o.State != event.StateDead {
 		return
 	}
 	for other, c := range w.ledger {
 		row, there := w.db.Row(other)
-		if there && c.key == this.key && c.seq < this.seq && row.State == relay.StateNew && w.unmarked[other] == nil {
+		if there && c.key == this.key && c.seq < this.seq && row.State == event.StateNew && w.unmarked[other] == nil {
 			w.fail("P3: event %s of key %s is marked %s while %s is NEW", o.EventID, c.key, o.State, other)
 		}
 	}

@@ -1,4 +1,4 @@
-package relay_test
+package engine_test
 
 import (
 	"fmt"
@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -170,24 +170,24 @@ func (w *world) trouble(id string) trouble {
 }
 
 // check is the sink's own look at a record.
-func (w *world) check(r *relay.Record) *relay.Failure {
+func (w *world) check(r *event.Record) *event.Failure {
 	id := eventID(r)
 	if r.Topic == w.deadTopic {
 		return nil
 	}
 	switch w.trouble(id) {
 	case refusedLocally:
-		return w.verdict(id, &relay.Failure{Class: relay.ClassPermanent, Code: "MESSAGE_TOO_LARGE", Text: "too large"})
+		return w.verdict(id, &event.Failure{Class: event.ClassPermanent, Code: "MESSAGE_TOO_LARGE", Text: "too large"})
 	case noTopicYet:
 		if !w.isOver() && w.now() < w.span/2 {
-			return w.verdict(id, &relay.Failure{Class: relay.ClassPermanent, Code: "UNKNOWN_TOPIC_OR_PARTITION", Text: "no topic", Grace: time.Minute})
+			return w.verdict(id, &event.Failure{Class: event.ClassPermanent, Code: "UNKNOWN_TOPIC_OR_PARTITION", Text: "no topic", Grace: time.Minute})
 		}
 	}
 	return nil
 }
 
 // answer is what a partition says to a record.
-func (w *world) answer(slot int, r *relay.Record, partition int32) *relay.Failure {
+func (w *world) answer(slot int, r *event.Record, partition int32) *event.Failure {
 	id := eventID(r)
 	w.mu.Lock()
 	w.asked[r.Topic+id]++
@@ -197,27 +197,27 @@ func (w *world) answer(slot int, r *relay.Record, partition int32) *relay.Failur
 	if !calm {
 		switch {
 		case in(w.outages, slot, partition, w.now()) > 0:
-			return &relay.Failure{Class: relay.ClassUnavailable, Code: "NOT_ENOUGH_REPLICAS", Text: "outage"}
+			return &event.Failure{Class: event.ClassUnavailable, Code: "NOT_ENOUGH_REPLICAS", Text: "outage"}
 		case in(w.relayFaults, slot, -1, w.now()) > 0:
-			return &relay.Failure{Class: relay.ClassRelay, Code: "CLUSTER_AUTHORIZATION_FAILED", Text: "no rights"}
+			return &event.Failure{Class: event.ClassRelay, Code: "CLUSTER_AUTHORIZATION_FAILED", Text: "no rights"}
 		case dice.Float64() < w.flaky:
-			return &relay.Failure{Class: relay.ClassUnavailable, Code: "REQUEST_TIMED_OUT", Text: "who knows"}
+			return &event.Failure{Class: event.ClassUnavailable, Code: "REQUEST_TIMED_OUT", Text: "who knows"}
 		}
 	}
 	switch how := w.trouble(id); {
 	case r.Topic == w.deadTopic && how == refusedForGood && w.draw("dead letter", id).IntN(3) == 0:
-		return &relay.Failure{Class: relay.ClassPermanent, Code: "INVALID_RECORD", Text: "not even here"}
+		return &event.Failure{Class: event.ClassPermanent, Code: "INVALID_RECORD", Text: "not even here"}
 	case r.Topic == w.deadTopic:
 	case how == refusedForGood:
-		return w.verdict(id, &relay.Failure{Class: relay.ClassPermanent, Code: "INVALID_RECORD", Text: "poison"})
+		return w.verdict(id, &event.Failure{Class: event.ClassPermanent, Code: "INVALID_RECORD", Text: "poison"})
 	case !calm && w.slowMarks > 0 && slot == 0 && dice.IntN(2) == 0,
 		how == refusedSometimes && n <= w.draw("times", id).IntN(7):
-		return w.verdict(id, &relay.Failure{Class: relay.ClassRetriable, Code: "INVALID_RECORD", Text: "not now"})
+		return w.verdict(id, &event.Failure{Class: event.ClassRetriable, Code: "INVALID_RECORD", Text: "not now"})
 	}
 	return nil
 }
 
-func (w *world) verdict(id string, f *relay.Failure) *relay.Failure {
+func (w *world) verdict(id string, f *event.Failure) *event.Failure {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.verdicts[id]++
@@ -257,7 +257,7 @@ func (w *world) written(n int) int {
 	return w.draw("written", w.calls).IntN(n + 1)
 }
 
-func eventID(r *relay.Record) string {
+func eventID(r *event.Record) string {
 	for _, h := range r.Headers {
 		if h.Name == "event_id" {
 			return string(h.Value)
@@ -269,19 +269,19 @@ func eventID(r *relay.Record) string {
 // hooks listens to the relays.
 type hooks struct{ w *world }
 
-func (hooks) Sent(*relay.Event, relay.Receipt, time.Duration, time.Duration) {}
+func (hooks) Sent(*event.Event, event.Receipt, time.Duration, time.Duration) {}
 func (hooks) Lost(int)                                                       {}
 func (hooks) LanesOwned(int)                                                 {}
 func (hooks) Fenced(int)                                                     {}
 func (hooks) Reclaimed(int)                                                  {}
 
-func (h hooks) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
+func (h hooks) Failed(e *event.Event, f *event.Failure, next event.State) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	if strings.HasPrefix(f.Code, "ROW_") || f.Code == "INVALID_TOPIC_EXCEPTION" {
 		h.w.verdicts[e.ID]++ // those the relay finds itself
 	}
-	if next == relay.StateDead {
+	if next == event.StateDead {
 		h.w.wasDead[e.ID] = true
 	}
 }

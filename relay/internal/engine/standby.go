@@ -1,10 +1,12 @@
-package relay
+package engine
 
 import (
 	"context"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // standbyReminder is how often a relay repeats that it waits for incompatible relays.
@@ -14,7 +16,7 @@ const standbyReminder = time.Minute
 // Behind incompatible relays the wait lasts until a deployment stops them, so a goroutine in reminding repeats the
 // warning until ctx ends.
 func (r *Relay) logStandby(ctx context.Context, reminding *sync.WaitGroup, holder string) {
-	if r.o.Claim == ClaimSingle && strings.Contains(holder, "claim: "+string(ClaimSingle)) {
+	if r.o.Claim == event.ClaimSingle && strings.Contains(holder, "claim: "+string(event.ClaimSingle)) {
 		r.o.Logger.Info("another relay owns the table, waiting as standby", "holder", holder)
 		return
 	}

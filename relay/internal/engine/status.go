@@ -1,4 +1,4 @@
-package relay
+package engine
 
 import (
 	"fmt"
@@ -7,35 +7,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
 )
 
-// Status is what a relay knows of itself at one moment, for health checks and operators.
-type Status struct {
-	Active      bool      // owns its table; false before, and while standby
-	StandbyFor  string    // who owns the table while this relay waits
-	InFlight    int       // events read and not settled
-	FlightBytes int64     // their size
-	Late        int       // records whose answer is overdue
-	BlockedKeys int       // keys behind a blocking event
-	LastTick    time.Time // last turn of the reading loop, whatever came of it
-	LastPoll    time.Time // last answer of the database to a read, or turn in which there was no lane to read
-	LastAck     time.Time // last record acknowledged by Kafka
-	LastMark    time.Time // last statement that settled outcomes
-
-	PollInterval time.Duration // the longest pause of the reading loop, without a tick or a poll
-
-	// These hold the last error of each kind, until the next success of that kind.
-	DatabaseTrouble, KafkaTrouble string
-
-	// Unmarked counts rows whose mark or claim the table has rejected. Only that update is retried.
-	Unmarked int
-	// UnmarkedDetail names the first few of those rows, each with its cause.
-	UnmarkedDetail string
-}
-
 // Status returns the relay's state now.
-func (r *Relay) Status() Status {
+func (r *Relay) Status() event.Status {
 	s := r.status.snapshot()
 	s.PollInterval = r.poller.longestPause()
 	used := r.budget.Used()
@@ -53,7 +30,7 @@ func (r *Relay) Status() Status {
 
 type status struct {
 	mu       sync.Mutex
-	s        Status
+	s        event.Status
 	loggedAt map[string]time.Time // When each failure code was last logged.
 
 	settled, caughtUp atomic.Uint64 // See owner.Load.
@@ -62,59 +39,59 @@ type status struct {
 	unsettled atomic.Int64 // It counts the late events, and the batches of SENT marks that are being written.
 }
 
-func (s *status) snapshot() Status {
+func (s *status) snapshot() event.Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.s
 }
 
-func (s *status) update(f func(*Status)) {
+func (s *status) update(f func(*event.Status)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.s)
 }
 
-func (s *status) standby(holder string) { s.update(func(t *Status) { t.StandbyFor = holder }) }
+func (s *status) standby(holder string) { s.update(func(t *event.Status) { t.StandbyFor = holder }) }
 
 func (s *status) active() {
 	now := time.Now() // A standby may have waited for days.
-	s.update(func(t *Status) { t.Active, t.StandbyFor, t.LastTick, t.LastPoll = true, "", now, now })
+	s.update(func(t *event.Status) { t.Active, t.StandbyFor, t.LastTick, t.LastPoll = true, "", now, now })
 }
 
-func (s *status) tick() { s.update(func(t *Status) { t.LastTick = time.Now() }) }
+func (s *status) tick() { s.update(func(t *event.Status) { t.LastTick = time.Now() }) }
 
 func (s *status) polled() {
-	s.update(func(t *Status) { t.LastPoll, t.DatabaseTrouble = time.Now(), "" })
+	s.update(func(t *event.Status) { t.LastPoll, t.DatabaseTrouble = time.Now(), "" })
 }
 
 // pollSkipped records a turn without lanes while a takeover is pending. Unlike polled it keeps the database error: no
 // query was made, and the database may be what holds up the takeover.
-func (s *status) pollSkipped() { s.update(func(t *Status) { t.LastPoll = time.Now() }) }
+func (s *status) pollSkipped() { s.update(func(t *event.Status) { t.LastPoll = time.Now() }) }
 
 func (s *status) marked() {
-	s.update(func(t *Status) { t.LastMark, t.DatabaseTrouble = time.Now(), "" })
+	s.update(func(t *event.Status) { t.LastMark, t.DatabaseTrouble = time.Now(), "" })
 }
 
 func (s *status) acked(now time.Time) {
 	s.attempts.Succeeded(attempts.Send)
-	s.update(func(t *Status) { t.LastAck, t.KafkaTrouble = now, "" })
+	s.update(func(t *event.Status) { t.LastAck, t.KafkaTrouble = now, "" })
 }
 
-func (s *status) late(n int) { s.update(func(t *Status) { t.Late = n }) }
+func (s *status) late(n int) { s.update(func(t *event.Status) { t.Late = n }) }
 
 func (s *status) databaseError(err error) {
-	s.update(func(t *Status) { t.DatabaseTrouble = err.Error() })
+	s.update(func(t *event.Status) { t.DatabaseTrouble = err.Error() })
 }
 
 // failed records a failure, and reports whether to log it. Each code is logged once in 30 s.
-func (s *status) failed(f *Failure) (first bool) {
+func (s *status) failed(f *event.Failure) (first bool) {
 	const every = 30 * time.Second
-	if f.Class == ClassUnavailable || f.Class == ClassRelay {
+	if f.Class == event.ClassUnavailable || f.Class == event.ClassRelay {
 		s.attempts.Failed(attempts.Send)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f.Class != ClassPermanent {
+	if f.Class != event.ClassPermanent {
 		s.s.KafkaTrouble = f.Error()
 	}
 	now := time.Now()

@@ -1,31 +1,33 @@
-package relay
+package engine
 
 import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share/budget"
 )
 
 // tracked is an event from its read until it is settled.
 type tracked struct {
-	*Event
+	*event.Event
 	order      gate.Event // The gate's view of the event. Without lanes, its Lane is the flow.
 	readAt     time.Time  // When it was read, by the relay's clock.
 	released   bool       // Its share of the budget has been released.
 	redirected bool       // Topic is an operator's choice and is not in the row; see poller.redirect.
 }
 
-// track wraps events that were just read. Each is allocated by itself, so that a late one does not keep its batch in memory.
-func track(read []*Event) []*tracked {
-	evs := make([]*tracked, len(read))
+// track wraps events that were just read. They share one allocation, so one that outlives its batch must be cloned.
+func track(read []*event.Event) []*tracked {
+	evs, batch := make([]*tracked, len(read)), make([]tracked, len(read))
 	for i, e := range read {
-		evs[i] = &tracked{Event: e, order: gate.Event{
+		evs[i] = &batch[i]
+		batch[i] = tracked{Event: e, order: gate.Event{
 			Row: gate.RowID(e.Row), Key: e.Key, State: gate.State(e.State),
 			ID: e.ID, Tag: e.Tag, Claimed: e.Claim != "",
 		}}
-		if e.State == StateNew {
-			evs[i].order.Due = e.NotBefore
+		if e.State == event.StateNew {
+			batch[i].order.Due = e.NotBefore
 		}
 	}
 	return evs
@@ -56,4 +58,11 @@ func (e *tracked) takeShare() budget.Amount {
 	}
 	e.released = true
 	return budget.Amount{Events: 1, Bytes: e.Size()}
+}
+
+// clone copies the event too, which a store may have allocated together with the rest of its batch.
+func (e *tracked) clone() *tracked {
+	c := *e
+	c.Event = new(*e.Event)
+	return &c
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -58,7 +58,7 @@ func TestSink_ForbiddenTopicWaitsForItsACL(t *testing.T) {
 			require.Nil(t, results[2].Failure)
 			for _, i := range []int{1, 3} {
 				f := results[i].Failure
-				require.Equal(t, relay.ClassUnavailable, f.Class, "no attempt is used up")
+				require.Equal(t, event.ClassUnavailable, f.Class, "no attempt is used up")
 				require.Equal(t, "TOPIC_AUTHORIZATION_FAILED", f.Code)
 				require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server "+seed+" --command-config CLIENT_PROPERTIES_FILE --add --allow-principal 'User:app' --operation Write --operation Describe --topic '"+forbidden+"'", f.Hint)
 			}
@@ -77,15 +77,15 @@ func TestSink_ForbiddenProducerWaitsForItsACL(t *testing.T) {
 	k, props := guarded(t)
 	refused := k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ClusterAuthorizationFailed, TopLevel: true, Count: -1})
 	s := open(t, parsed(t, props), Options{})
-	setup := relay.AsSetup(s.Ping(t.Context()))
+	setup := event.AsSetup(s.Ping(t.Context()))
 	require.NotNil(t, setup)
-	require.Equal(t, relay.SetupPermission, setup.Kind)
+	require.Equal(t, event.SetupPermission, setup.Kind)
 	require.Contains(t, setup.Error(), "User:app is not authorized to use an idempotent producer (CLUSTER_AUTHORIZATION_FAILED)")
 	require.Contains(t, setup.Fix, "--allow-principal 'User:app' --operation IdempotentWrite --cluster")
 
 	for range 3 {
 		for _, r := range kafkatest.Send(t, s, kafkatest.Record("orders.a", "k", "1"), kafkatest.Record("orders.b", "k", "1")) {
-			require.Equal(t, relay.ClassRelay, r.Failure.Class)
+			require.Equal(t, event.ClassRelay, r.Failure.Class)
 			require.Equal(t, "CLUSTER_AUTHORIZATION_FAILED", r.Failure.Code)
 			require.Contains(t, r.Failure.Hint, "--operation IdempotentWrite --cluster")
 		}
@@ -144,7 +144,7 @@ func TestGroup_NamesAMissingACL(t *testing.T) {
 			cfg := parsed(t, kafkatest.Properties(k.ListenAddrs()[0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN",
 				"sasl.jaas.config", `org.apache.kafka.common.security.plain.PlainLoginModule required username="app" password="app";`))
 			setup := refusal(t, cfg, GroupOptions{Name: "shop", Relay: "a", Table: "t", Lanes: 2, Flows: c.flows})
-			require.Equal(t, relay.SetupPermission, setup.Kind)
+			require.Equal(t, event.SetupPermission, setup.Kind)
 			for _, w := range c.want {
 				require.Contains(t, setup.Error(), w)
 			}
@@ -176,12 +176,12 @@ func TestGroup_SuggestedACLsSuffice(t *testing.T) {
 				if err := r.RefusedOr(t, func() bool { return r.owns(0) && r.owns(1) }); err == nil {
 					break
 				} else {
-					apply(relay.AsSetup(err).Fix)
+					apply(event.AsSetup(err).Fix)
 				}
 			}
-			sinks := map[int]func() relay.Sink{
-				0: func() relay.Sink { return open(t, parsed(t, kafkatest.Properties(seed, user...)), Options{}) },
-				1: func() relay.Sink { return openTx(t, seed, r, Options{}, user...) },
+			sinks := map[int]func() event.Sink{
+				0: func() event.Sink { return open(t, parsed(t, kafkatest.Properties(seed, user...)), Options{}) },
+				1: func() event.Sink { return openTx(t, seed, r, Options{}, user...) },
 			}
 			for {
 				result := kafkatest.SendNow(t, sinks[flows](), kafkatest.Row("orders", "k", "v", 1))[0]

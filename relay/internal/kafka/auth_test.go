@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -39,11 +39,11 @@ func TestSink_HealthShowsARefusedLogin(t *testing.T) {
 		"sasl.username", "app", "sasl.password", "wrong")), Options{Patience: 300 * time.Millisecond})
 	f := kafkatest.Send(t, s, kafkatest.Record("t", "k", "v"))[0].Failure
 	require.NotNil(t, f)
-	require.Contains(t, []relay.Class{relay.ClassRelay, relay.ClassUnavailable}, f.Class)
+	require.Contains(t, []event.Class{event.ClassRelay, event.ClassUnavailable}, f.Class)
 	kafkatest.Until(t, "the login has failed", func() bool { return s.Health().Trouble != nil })
-	trouble := relay.AsSetup(s.Health().Trouble)
+	trouble := event.AsSetup(s.Health().Trouble)
 	require.NotNil(t, trouble)
-	require.Equal(t, relay.SetupPermission, trouble.Kind)
+	require.Equal(t, event.SetupPermission, trouble.Kind)
 }
 
 func TestSink_WritesOverTLSWithAClientCertificate(t *testing.T) {

@@ -23,7 +23,7 @@ func NewCluster(cfg Config, opts Options) (*Cluster, error) {
 }
 
 // Reach reports whether the cluster answers, also at the addresses that its brokers advertise: nil, or a
-// *relay.SetupError as Ping's. It needs no ACL to write, and takes request.timeout.ms at most.
+// *event.SetupError as Ping's. It needs no ACL to write, and takes request.timeout.ms at most.
 func (c *Cluster) Reach(ctx context.Context) error { return c.conn.Reach(ctx) }
 
 // Client makes a client. Options in more win over the properties. The caller closes it.

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -31,10 +31,10 @@ func TestARefusedCodecMakesEventsWait(t *testing.T) {
 	for _, refusal := range []*kerr.Error{kerr.UnsupportedForMessageFormat, kerr.UnsupportedCompressionType} {
 		t.Run(refusal.Message, func(t *testing.T) {
 			t.Parallel()
-			requireWaits := func(t *testing.T, results []relay.Result) {
+			requireWaits := func(t *testing.T, results []event.Result) {
 				for _, r := range results {
 					require.NotNil(t, r.Failure)
-					require.Equal(t, relay.ClassUnavailable, r.Failure.Class)
+					require.Equal(t, event.ClassUnavailable, r.Failure.Class)
 					require.ErrorContains(t, r.Failure, "kafka.compression.type")
 				}
 			}
@@ -82,7 +82,7 @@ func TestAnErrorOutsideProduceCostsNoAttempt(t *testing.T) {
 				injected := k.Fault(fault)
 				kafkatest.Until(t, "the error is reported", func() bool {
 					f := kafkatest.Send(t, s, padded(0, 1, 1)[0])[0].Failure
-					require.Equal(t, relay.ClassUnavailable, f.Class, "%v", f)
+					require.Equal(t, event.ClassUnavailable, f.Class, "%v", f)
 					return f.Code == kerr.UnknownServerError.Message
 				})
 				injected.Remove()

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
@@ -25,7 +25,7 @@ func TestSink_ConformanceReal(t *testing.T) {
 
 func harness(seed string) relaytest.SinkHarness {
 	h := kafkatest.Harness(seed)
-	h.Open = func(t *testing.T, wait time.Duration) relay.Sink {
+	h.Open = func(t *testing.T, wait time.Duration) event.Sink {
 		return open(t, parsed(t, kafkatest.Properties(seed)), Options{Patience: wait})
 	}
 	return h

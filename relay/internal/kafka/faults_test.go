@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -105,7 +105,7 @@ type stormKey struct {
 	topic   string
 	next    int // the first number that is not settled
 	waiting int // records in flight
-	results map[int]relay.Result
+	results map[int]event.Result
 }
 
 type stormWriter struct {
@@ -136,7 +136,7 @@ func refusable(number int) bool { return number%97 == 96 }
 
 // round writes a few numbers of each key that has none in flight. It returns false if there is no such key.
 func (w *stormWriter) round(ctx context.Context) bool {
-	var recs []relay.Record
+	var recs []event.Record
 	var of []*stormKey
 	var number []int
 	beyond := int32(99)
@@ -146,7 +146,7 @@ func (w *stormWriter) round(ctx context.Context) bool {
 		if k.waiting > 0 {
 			continue
 		}
-		k.results = map[int]relay.Result{}
+		k.results = map[int]event.Result{}
 		for n := k.next; n < min(w.numbers, k.next+1+w.random.IntN(12)); n++ {
 			r := kafkatest.Record(k.topic, k.name, strconv.Itoa(n))
 			if refusable(n) {
@@ -161,7 +161,7 @@ func (w *stormWriter) round(ctx context.Context) bool {
 	if len(recs) == 0 {
 		return false
 	}
-	w.s.Write(ctx, recs, func(i int, r relay.Result) {
+	w.s.Write(ctx, recs, func(i int, r event.Result) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.result(of[i], number[i], r)
@@ -174,7 +174,7 @@ func (w *stormWriter) round(ctx context.Context) bool {
 }
 
 // result is called with mu held. A rejection may be reported before earlier records of its key, so it waits for them all.
-func (w *stormWriter) result(k *stormKey, number int, r relay.Result) {
+func (w *stormWriter) result(k *stormKey, number int, r event.Result) {
 	k.results[number] = r
 	if k.waiting--; k.waiting > 0 {
 		return
@@ -188,9 +188,9 @@ func (w *stormWriter) result(k *stormKey, number int, r relay.Result) {
 		case f == nil:
 			w.acked[k.name+" "+strconv.Itoa(n)] = true
 			k.next = n + 1
-		case refusable(n) && f.Class == relay.ClassPermanent && !stopped:
+		case refusable(n) && f.Class == event.ClassPermanent && !stopped:
 			k.next, stopped = n+1, true // An operator would skip it. The later ones were held back.
-		case refusable(n) && f.Class == relay.ClassPermanent, f.Class == relay.ClassUnavailable, f.Class == relay.ClassHeld:
+		case refusable(n) && f.Class == event.ClassPermanent, f.Class == event.ClassUnavailable, f.Class == event.ClassHeld:
 			stopped = true
 		default:
 			w.t.Errorf("%s %d: %v", k.name, n, f)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 )
 
-var _ relay.Lanes = (*Group)(nil)
+var _ event.Lanes = (*Group)(nil)
 
 // GroupOptions configures a Group. Name, Table and Lanes are required.
 type GroupOptions struct {
@@ -85,10 +85,10 @@ func (g *Group) Close(context.Context) error {
 	return nil
 }
 
-// Run implements relay.Lanes.
-func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error { return g.group.Run(ctx, k) }
+// Run implements event.Lanes.
+func (g *Group) Run(ctx context.Context, k event.LaneKeeper) error { return g.group.Run(ctx, k) }
 
-// Settled implements relay.Lanes.
+// Settled implements event.Lanes.
 func (g *Group) Settled() bool { return g.group.Settled() }
 
 // Lead waits until this relay owns the first lane, then calls lead with a context that ends when it no longer does.
@@ -114,7 +114,7 @@ type LaneStatus = control.LaneStatus
 type NoControlTopicError = control.NoControlTopicError
 
 // DescribeLanes asks the cluster who owns which lane of an outbox. Without a control topic the error is a
-// *NoControlTopicError, and without a response a *relay.SetupError. Unless request.timeout.ms is set, it gives up
+// *NoControlTopicError, and without a response a *event.SetupError. Unless request.timeout.ms is set, it gives up
 // after 3 s without a response.
 func DescribeLanes(ctx context.Context, cfg Config, outbox string) ([]LaneStatus, error) {
 	topic, err := openControl(cfg, Options{}, outbox)

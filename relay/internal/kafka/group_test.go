@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
@@ -179,7 +179,7 @@ func TestGroup_OneOfTwoRelaysWithAnInstanceIDWorks(t *testing.T) {
 			return
 		}
 		setup := older.Refusal(t)
-		require.Equal(t, relay.SetupConflict, setup.Kind)
+		require.Equal(t, event.SetupConflict, setup.Kind)
 		require.EqualError(t, setup, "kafka.group.instance.id one: another relay joined with the same id and replaced this one; give each relay a unique id; or run only one relay")
 		kafkatest.Until(t, "the newer has all", func() bool { return all.Count("b") == 2 && newer.owns(0) })
 	})
@@ -246,9 +246,9 @@ func TestLead_RejectedRecordCommitsNothing(t *testing.T) {
 			kafkatest.CommitThroughOutages(t, term, topic, 0)
 			bad := kafkatest.Record(topic, "k1", "0")
 			bad.Partition = new(int32(9))
-			results, err := term.Commit(t.Context(), []relay.Record{kafkatest.Record(topic, "k0", "1"), bad}, []byte("1"))
+			results, err := term.Commit(t.Context(), []event.Record{kafkatest.Record(topic, "k0", "1"), bad}, []byte("1"))
 			require.NoError(t, err)
-			require.Equal(t, relay.ClassPermanent, results[1].Failure.Class)
+			require.Equal(t, event.ClassPermanent, results[1].Failure.Class)
 
 			var parked []*kgo.Record // These bury the checkpoint.
 			for range 1000 {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -74,7 +74,7 @@ func TestReset_NamesAChangeThatTheBrokersCannotMake(t *testing.T) {
 	seed := kafkatest.Cluster(t, without(kmsg.CreatePartitions, kmsg.DeleteTopics, kmsg.IncrementalAlterConfigs)).ListenAddrs()[0]
 	kafkatest.CreateTopic(t, seed, "shop.postrider", 2, nil)
 	for lanes, want := range map[int32][]string{1: {"DeleteTopics", "delete it"}, 2: {"IncrementalAlterConfigs", "cleanup.policy=compact"}, 3: {"CreatePartitions", "3 partitions"}} {
-		setup := relay.AsSetup(reset(t, seed, GroupOptions{Name: "shop", Table: "t", Lanes: lanes}, Options{}))
+		setup := event.AsSetup(reset(t, seed, GroupOptions{Name: "shop", Table: "t", Lanes: lanes}, Options{}))
 		require.NotNil(t, setup)
 		require.Contains(t, setup.Reason, want[0])
 		require.Contains(t, setup.Fix, want[1])

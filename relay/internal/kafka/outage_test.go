@@ -12,22 +12,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
 // offer resends unsent records in order until all are acknowledged, as the engine does. It fails if one is rejected.
-func offer(t *testing.T, s *Sink, recs []relay.Record) {
+func offer(t *testing.T, s *Sink, recs []event.Record) {
 	t.Helper()
 	deadline := time.Now().Add(kafkatest.HangLimit)
 	for len(recs) > 0 {
 		require.True(t, time.Now().Before(deadline), "%d records are left", len(recs))
 		p := kafkatest.Begin(t.Context(), s, recs...)
 		p.Await(t, len(recs))
-		var again []relay.Record
+		var again []event.Record
 		for i := range recs {
 			if f := p.Result(i).Failure; f != nil {
-				require.Equal(t, relay.ClassUnavailable, f.Class, "%v", f)
+				require.Equal(t, event.ClassUnavailable, f.Class, "%v", f)
 				again = append(again, recs[i])
 			}
 		}
@@ -69,7 +69,7 @@ func TestSink_OutageCostsNoAttempt(t *testing.T) {
 					}
 				}()
 				for n := range each {
-					var recs []relay.Record
+					var recs []event.Record
 					for k := range keys {
 						recs = append(recs, kafkatest.Record(topic, fmt.Sprint(k), fmt.Sprint(n)))
 					}
@@ -124,14 +124,14 @@ func TestSink_ReportsNothingAsSentWhileTheClusterIsDown(t *testing.T) {
 		cfg := parsed(t, kafkatest.Properties(seed))
 		first, err := NewSink(cfg, Options{Dial: wire.Dial, Patience: 100 * time.Millisecond})
 		require.NoError(t, err)
-		setup := relay.AsSetup(first.Ping(t.Context()))
-		require.Equal(t, relay.SetupUnreachable, setup.Kind)
-		recs := []relay.Record{kafkatest.Record(topic, "a", "0"), kafkatest.Record(topic, "a", "1"), kafkatest.Record(topic, "b", "0"), kafkatest.Record(topic, "b", "1")}
+		setup := event.AsSetup(first.Ping(t.Context()))
+		require.Equal(t, event.SetupUnreachable, setup.Kind)
+		recs := []event.Record{kafkatest.Record(topic, "a", "0"), kafkatest.Record(topic, "a", "1"), kafkatest.Record(topic, "b", "0"), kafkatest.Record(topic, "b", "1")}
 		for range 3 {
 			p := kafkatest.Begin(t.Context(), first, recs...)
 			for i := range recs {
 				if f := p.Result(i).Failure; f != nil {
-					require.Equal(t, relay.ClassUnavailable, f.Class)
+					require.Equal(t, event.ClassUnavailable, f.Class)
 					require.Equal(t, CodeUnreachable, f.Code)
 				} else {
 					require.Zero(t, p.Result(i).Receipt)
@@ -186,7 +186,7 @@ func TestSink_UnresponsiveLeaderDoesNotStopOtherTopics(t *testing.T) {
 				late = append(late, p)
 				continue
 			}
-			require.Equal(t, relay.CodePartitionBusy, p.Result(0).Failure.Code)
+			require.Equal(t, event.CodePartitionBusy, p.Result(0).Failure.Code)
 		}
 	}
 	wire.Set(kafkatest.LinkUp, "")
@@ -218,7 +218,7 @@ func TestSink_RecoversWhenTheBrokerForgetsTheProducer(t *testing.T) {
 				if n%5 == 4 {
 					k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: topic, Err: answer, Count: 1 + n%2})
 				}
-				var recs []relay.Record
+				var recs []event.Record
 				for key := range keys {
 					recs = append(recs, kafkatest.Record(topic, fmt.Sprint(key), fmt.Sprint(n)))
 				}

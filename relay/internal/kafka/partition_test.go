@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -24,7 +24,7 @@ func TestSink_WritesToTheJavaClientsPartitions(t *testing.T) {
 		}
 		seen := map[int32]bool{}
 		for range 24 {
-			r := kafkatest.Send(t, s, relay.Record{Topic: topic, Value: []byte("v")})[0]
+			r := kafkatest.Send(t, s, event.Record{Topic: topic, Value: []byte("v")})[0]
 			require.Nil(t, r.Failure)
 			seen[r.Receipt.Partition] = true
 		}
@@ -38,9 +38,9 @@ func TestSink_KeylessRecordsShareBatches(t *testing.T) {
 	seed := kafkatest.Cluster(t).ListenAddrs()[0]
 	topic := kafkatest.NewTopic(t, seed, 12, nil)
 	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
-	recs := make([]relay.Record, 100)
+	recs := make([]event.Record, 100)
 	for i := range recs {
-		recs[i] = relay.Record{Topic: topic, Value: make([]byte, 1000)}
+		recs[i] = event.Record{Topic: topic, Value: make([]byte, 1000)}
 	}
 	seen := map[int32]int{}
 	for _, r := range kafkatest.Send(t, s, recs...) {

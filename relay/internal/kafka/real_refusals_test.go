@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -18,7 +18,7 @@ func TestSink_RecordAboveTheSegmentSizeFailsAloneAndNamesTheSetting(t *testing.T
 	eachDelivery(t, func(t *testing.T, open openSink) {
 		seed := kafkatest.RealBroker(t)
 		topic := kafkatest.NewTopic(t, seed, 1, map[string]string{"segment.bytes": "1048576", "max.message.bytes": "5000000"})
-		var recs []relay.Record
+		var recs []event.Record
 		for i, size := range []int{600_000, 600_000, 1_200_000, 10} {
 			r := kafkatest.Row(topic, string(rune('a'+i)), "", 0)
 			r.Value = make([]byte, size)
@@ -27,8 +27,8 @@ func TestSink_RecordAboveTheSegmentSizeFailsAloneAndNamesTheSetting(t *testing.T
 		}
 		s := open(t, seed)
 		results := kafkatest.Send(t, s, recs...)
-		kafkatest.RequireAcked(t, []relay.Result{results[0], results[1], results[3]})
-		require.Equal(t, relay.ClassPermanent, results[2].Failure.Class)
+		kafkatest.RequireAcked(t, []event.Result{results[0], results[1], results[3]})
+		require.Equal(t, event.ClassPermanent, results[2].Failure.Class)
 		require.Equal(t, "RECORD_LIST_TOO_LARGE", results[2].Failure.Code)
 		require.Contains(t, results[2].Failure.Hint, "segment.bytes")
 	})

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -42,7 +42,7 @@ func TestSink_OversizeRecordFailsAlone(t *testing.T) {
 				t.Parallel()
 				topic := kafkatest.NewTopic(t, seed, 1, map[string]string{"max.message.bytes": "100000"})
 				s := open(t, parsed(t, kafkatest.Properties(seed, c.props...)), Options{})
-				recs := make([]relay.Record, 101)
+				recs := make([]event.Record, 101)
 				for i := range recs {
 					recs[i] = kafkatest.Record(topic, fmt.Sprintf("k%d", i), "0123456789")
 				}
@@ -53,7 +53,7 @@ func TestSink_OversizeRecordFailsAlone(t *testing.T) {
 						require.Nil(t, r.Failure, "record %d: %v", i, r.Failure)
 						continue
 					}
-					require.Equal(t, relay.ClassPermanent, r.Failure.Class)
+					require.Equal(t, event.ClassPermanent, r.Failure.Class)
 					require.Equal(t, "MESSAGE_TOO_LARGE", r.Failure.Code)
 					require.Equal(t, fmt.Sprintf("topic %s: record is %d bytes, %s", topic, size, c.refused), r.Failure.Text)
 				}
@@ -77,14 +77,14 @@ func TestSink_FollowsAChangedSizeLimit(t *testing.T) {
 	})
 }
 
-func limitsThatChange(t *testing.T, seed string, s relay.Sink) {
+func limitsThatChange(t *testing.T, seed string, s event.Sink) {
 	topic := kafkatest.NewTopic(t, seed, 1, map[string]string{"max.message.bytes": "2000"})
 	big, small := strings.Repeat("x", 3000), strings.Repeat("y", 100)
 	results := kafkatest.Send(t, s, kafkatest.Record(topic, "K", big), kafkatest.Record(topic, "K", small), kafkatest.Record(topic, "L", small), kafkatest.Record(topic, "K", small))
-	require.Equal(t, relay.ClassPermanent, results[0].Failure.Class)
-	require.Equal(t, relay.ClassHeld, results[1].Failure.Class)
+	require.Equal(t, event.ClassPermanent, results[0].Failure.Class)
+	require.Equal(t, event.ClassHeld, results[1].Failure.Class)
 	require.Nil(t, results[2].Failure)
-	require.Equal(t, relay.ClassHeld, results[3].Failure.Class)
+	require.Equal(t, event.ClassHeld, results[3].Failure.Class)
 
 	// After the limit is raised, the engine sends the same records in the same order.
 	kafkatest.SetTopicConfig(t, seed, topic, "max.message.bytes", "5000")
@@ -107,14 +107,14 @@ func limitsThatChange(t *testing.T, seed string, s relay.Sink) {
 	// The sink has cached the higher limit, so it is the broker that rejects the batch.
 	kafkatest.SetTopicConfig(t, seed, topic, "max.message.bytes", "1000")
 	kafkatest.AwaitSizeLimit(t, seed, topic, 1000)
-	recs := []relay.Record{kafkatest.Record(topic, "a", small), kafkatest.Record(topic, "K", strings.Repeat("z", 1500)), kafkatest.Record(topic, "b", small), kafkatest.Record(topic, "K", small), kafkatest.Record(topic, "c", small)}
+	recs := []event.Record{kafkatest.Record(topic, "a", small), kafkatest.Record(topic, "K", strings.Repeat("z", 1500)), kafkatest.Record(topic, "b", small), kafkatest.Record(topic, "K", small), kafkatest.Record(topic, "c", small)}
 	results = kafkatest.Send(t, s, recs...)
 	for _, i := range []int{0, 2, 4} {
 		require.Nil(t, results[i].Failure, "record %d: %v", i, results[i].Failure)
 	}
 	require.Equal(t, "MESSAGE_TOO_LARGE", results[1].Failure.Code)
 	require.Contains(t, results[1].Failure.Text, "topic limit 1000 (max.message.bytes)")
-	require.Equal(t, relay.ClassHeld, results[3].Failure.Class)
+	require.Equal(t, event.ClassHeld, results[3].Failure.Class)
 	require.Equal(t, []int{3000, 100, 100}, lengths())
 }
 
@@ -133,7 +133,7 @@ func TestSink_IsolatesRejectedRecordsByBisection(t *testing.T) {
 			topic := kafkatest.NewTopic(t, seed, 1, nil)
 			requests := kafkatest.RejectPoison(k)
 			s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
-			recs := make([]relay.Record, c.records)
+			recs := make([]event.Record, c.records)
 			poisoned := map[int]bool{}
 			for i := range recs {
 				recs[i] = kafkatest.Record(topic, fmt.Sprintf("k%d", i), fmt.Sprintf("v%06d", i))
@@ -145,7 +145,7 @@ func TestSink_IsolatesRejectedRecordsByBisection(t *testing.T) {
 			for i, r := range kafkatest.Send(t, s, recs...) {
 				require.Equal(t, poisoned[i], r.Failure != nil, "record %d: %v", i, r.Failure)
 				if r.Failure != nil {
-					require.Equal(t, relay.ClassPermanent, r.Failure.Class)
+					require.Equal(t, event.ClassPermanent, r.Failure.Class)
 					require.Equal(t, "INVALID_RECORD", r.Failure.Code)
 				}
 			}
@@ -180,7 +180,7 @@ func checkRejections(t *testing.T, open openSink, partitions int32, rounds int) 
 	s := open(t, seed)
 	random := rand.New(rand.NewPCG(1, 2))
 	for round := range rounds {
-		recs := make([]relay.Record, 300)
+		recs := make([]event.Record, 300)
 		first := map[string]int{} // the first bad record of each key
 		for i := range recs {
 			key := fmt.Sprintf("r%d-k%d", round, random.IntN(10))
@@ -198,9 +198,9 @@ func checkRejections(t *testing.T, open openSink, partitions int32, rounds int) 
 			case !hit || i < at:
 				require.Nil(t, r.Failure, "record %d: %v", i, r.Failure)
 			case i == at:
-				require.Equal(t, relay.ClassPermanent, r.Failure.Class)
+				require.Equal(t, event.ClassPermanent, r.Failure.Class)
 			default:
-				require.Equal(t, relay.ClassHeld, r.Failure.Class)
+				require.Equal(t, event.ClassHeld, r.Failure.Class)
 			}
 		}
 	}
@@ -214,11 +214,11 @@ func checkRejections(t *testing.T, open openSink, partitions int32, rounds int) 
 }
 
 // sendUntilDecided resends the records that were still suspects when a write ended.
-func sendUntilDecided(t *testing.T, s relay.Sink, recs []relay.Record) []relay.Result {
+func sendUntilDecided(t *testing.T, s event.Sink, recs []event.Record) []event.Result {
 	results := kafkatest.Send(t, s, recs...)
 	for {
 		var open []int
-		var again []relay.Record
+		var again []event.Record
 		for i, r := range results {
 			if r.Failure != nil && r.Failure.Code == CodeSuspect {
 				open, again = append(open, i), append(again, recs[i])

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -52,7 +52,7 @@ func strictCluster(t *testing.T, limit int) (seed string, closes *atomic.Int32) 
 }
 
 type healthySink interface {
-	relay.Sink
+	event.Sink
 	Health() Health
 }
 
@@ -73,15 +73,15 @@ func eachSink(t *testing.T, f func(t *testing.T, open func(seed string, o Option
 }
 
 // sendAll resends what is unavailable, as the engine does, until all records are acknowledged.
-func sendAll(t *testing.T, s relay.Sink, recs []relay.Record) {
+func sendAll(t *testing.T, s event.Sink, recs []event.Record) {
 	t.Helper()
 	kafkatest.Until(t, "all records are acknowledged", func() bool {
 		results := kafkatest.Send(t, s, recs...)
 		kafkatest.Mark(results)
-		var again []relay.Record
+		var again []event.Record
 		for i, r := range results {
 			if r.Failure != nil {
-				require.Equal(t, relay.ClassUnavailable, r.Failure.Class, "%v", r.Failure)
+				require.Equal(t, event.ClassUnavailable, r.Failure.Class, "%v", r.Failure)
 				again = append(again, recs[i])
 			}
 		}
@@ -91,11 +91,11 @@ func sendAll(t *testing.T, s relay.Sink, recs []relay.Record) {
 }
 
 // padded returns rows of 50 keys, each with the values from to to-1.
-func padded(from, to, size int) (recs []relay.Record) {
+func padded(from, to, size int) (recs []event.Record) {
 	for value := from; value < to; value++ {
 		for key := range 50 {
 			r := kafkatest.Row("t", fmt.Sprint("k", key), strconv.Itoa(value), 0)
-			r.Headers = []relay.Header{{Name: "padding", Value: make([]byte, size)}}
+			r.Headers = []event.Header{{Name: "padding", Value: make([]byte, size)}}
 			recs = append(recs, r)
 		}
 	}
@@ -144,11 +144,11 @@ func TestRequestsShrinkInLogOnlyMode(t *testing.T) {
 	seed, _ := strictCluster(t, 1_046_528)
 	g := newLanes(t, seed, 1)
 	require.NoError(t, g.Lead(t.Context(), openTx(t, seed, g, Options{}), func() {}, func(ctx context.Context, term cdc.Term) error {
-		for _, recs := range [][]relay.Record{padded(0, 1, 1), padded(1, 41, 2000)} {
+		for _, recs := range [][]event.Record{padded(0, 1, 1), padded(1, 41, 2000)} {
 			kafkatest.Until(t, "the records are committed", func() bool {
 				results, err := term.Commit(ctx, recs, make([]byte, 100_000))
 				require.NoError(t, err)
-				return !slices.ContainsFunc(results, func(r relay.Result) bool { return r.Failure != nil })
+				return !slices.ContainsFunc(results, func(r event.Result) bool { return r.Failure != nil })
 			})
 		}
 		return nil
@@ -180,11 +180,11 @@ func TestARecordThatClosesTheConnectionWaitsAndNamesTheSetting(t *testing.T) {
 		kafkatest.Until(t, "the cause is known", func() bool {
 			w := kafkatest.Begin(t.Context(), s, large)
 			if w.Reported() > 0 {
-				require.Equal(t, relay.ClassUnavailable, w.Result(0).Failure.Class)
+				require.Equal(t, event.ClassUnavailable, w.Result(0).Failure.Class)
 			}
 			return s.Health().Trouble != nil
 		})
 		require.ErrorContains(t, s.Health().Trouble, "kafka.max.request.size")
-		sendAll(t, s, []relay.Record{small})
+		sendAll(t, s, []event.Record{small})
 	})
 }

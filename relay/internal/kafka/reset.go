@@ -3,7 +3,7 @@ package kafka
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 )
 
@@ -11,7 +11,7 @@ import (
 type GroupState struct {
 	Lanes      int32           // partitions of the control topic; 0 if it does not exist
 	Table      string          // the table that the outbox name is bound to, if any
-	Sent       []relay.SentRow // committed to Kafka, and perhaps not marked
+	Sent       []event.SentRow // committed to Kafka, and perhaps not marked
 	Unreadable int             // progress records and offset metadata that are damaged
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -45,19 +45,19 @@ func openTx(t testing.TB, seed string, g *running, o Options, more ...string) *T
 	return s
 }
 
-type openSink func(t *testing.T, seed string) relay.Sink
+type openSink func(t *testing.T, seed string) event.Sink
 
 // eachDelivery runs f in parallel with both kinds of sink.
 func eachDelivery(t *testing.T, f func(t *testing.T, open openSink)) {
 	t.Run("at-least-once", func(t *testing.T) {
 		t.Parallel()
-		f(t, func(t *testing.T, seed string) relay.Sink {
+		f(t, func(t *testing.T, seed string) event.Sink {
 			return open(t, parsed(t, kafkatest.Properties(seed)), Options{})
 		})
 	})
 	t.Run("exactly-once", func(t *testing.T) {
 		t.Parallel()
-		f(t, func(t *testing.T, seed string) relay.Sink {
+		f(t, func(t *testing.T, seed string) event.Sink {
 			return kafkatest.Marking{Sink: openTx(t, seed, newLanes(t, seed, 3), Options{})}
 		})
 	})
@@ -96,7 +96,7 @@ func newLanes(t testing.TB, seed string, n int32) *running {
 }
 
 // refusal starts a relay that must be refused.
-func refusal(t *testing.T, cfg Config, o GroupOptions) *relay.SetupError {
+func refusal(t *testing.T, cfg Config, o GroupOptions) *event.SetupError {
 	t.Helper()
 	g, err := NewGroup(cfg, Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}, o)
 	require.NoError(t, err)

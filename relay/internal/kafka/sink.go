@@ -3,7 +3,7 @@ package kafka
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/idempotent"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -31,9 +31,9 @@ type Health = conn.Health
 // It is Severe if no record can be written, and Minor if it needs no action.
 type Finding = topics.Finding
 
-var _ relay.Sink = (*Sink)(nil)
+var _ event.Sink = (*Sink)(nil)
 
-// Sink is a relay.Sink that writes to a Kafka cluster with an idempotent producer and acks=all.
+// Sink is a event.Sink that writes to a Kafka cluster with an idempotent producer and acks=all.
 //
 // A record is reported as acknowledged only when all in-sync replicas have it. While the cluster does
 // not answer, records stay with the sink, unreported, for as long as it takes; no partition takes new
@@ -55,7 +55,7 @@ func NewSink(cfg Config, opts Options) (*Sink, error) {
 	return &Sink{c, cache, idempotent.New(c, cache)}, nil
 }
 
-// Ping reports whether the cluster can be reached and lets this client write: nil, or a *relay.SetupError that names the
+// Ping reports whether the cluster can be reached and lets this client write: nil, or a *event.SetupError that names the
 // address, the reason and the remedy. Only SetupUnreachable is worth waiting for. It needs a response from a seed and
 // from a broker at its advertised address, and a producer id. It takes request.timeout.ms at most.
 func (s *Sink) Ping(ctx context.Context) error { return s.conn.Ping(ctx) }
@@ -70,13 +70,13 @@ func (s *Sink) CheckTopics(ctx context.Context, names []string) []Finding {
 // out. last is the size of the Write since the previous call, or 0 if there was none. Larger Writes are still accepted.
 func (s *Sink) NextWriteBytes(last int64) int64 { return s.conn.Window.Next(last) }
 
-// Write implements relay.Sink. Writes take turns: a second one waits for the first to return. On a
+// Write implements event.Sink. Writes take turns: a second one waits for the first to return. On a
 // closed sink it returns without reporting anything.
-func (s *Sink) Write(ctx context.Context, recs []relay.Record, report func(i int, r relay.Result)) {
+func (s *Sink) Write(ctx context.Context, recs []event.Record, report func(i int, r event.Result)) {
 	s.producer.Write(ctx, recs, report)
 }
 
-// Close implements relay.Sink. It must not be called from a report. The error counts the records that were dropped. Their
+// Close implements event.Sink. It must not be called from a report. The error counts the records that were dropped. Their
 // outcome is unknown, because what the operating system had already accepted may still reach a broker.
 func (s *Sink) Close(ctx context.Context) error { return s.producer.Close(ctx) }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
@@ -31,9 +31,9 @@ func TestSink_RecordSizeIsTheBatchOnTheWire(t *testing.T) {
 	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
 	lengths := rapid.OneOf(rapid.IntRange(0, 300), rapid.SampledFrom([]int{8_150, 8_190, 8_200, 1_048_500, 1_048_576, 2_097_200}))
 	rapid.Check(t, func(t *rapid.T) {
-		r := relay.Record{Topic: topic, Key: blob(t, "key", lengths), Value: blob(t, "value", lengths)}
+		r := event.Record{Topic: topic, Key: blob(t, "key", lengths), Value: blob(t, "value", lengths)}
 		for range rapid.IntRange(0, 70).Draw(t, "headers") {
-			r.Headers = append(r.Headers, relay.Header{Name: rapid.StringN(0, 80, -1).Draw(t, "name"), Value: blob(t, "header", rapid.IntRange(0, 200))})
+			r.Headers = append(r.Headers, event.Header{Name: rapid.StringN(0, 80, -1).Draw(t, "name"), Value: blob(t, "header", rapid.IntRange(0, 200))})
 		}
 		w := kafkatest.Begin(context.Background(), s, r)
 		require.Equal(t, recordsize.BatchOverhead+recordsize.Of(&r), <-sizes)
@@ -59,7 +59,7 @@ func TestSink_BatchesStayWithinTheTopicsLimit(t *testing.T) {
 		largest.Store(max(largest.Load(), int64(len(rt.Partitions[0].Records))))
 	})
 	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
-	recs := make([]relay.Record, 3000)
+	recs := make([]event.Record, 3000)
 	for i := range recs {
 		recs[i] = kafkatest.Record(topic, "k", strings.Repeat("v", i%200))
 	}
@@ -92,18 +92,18 @@ func TestMaxRequestSize_ARecordAtTheLimitIsSentAlone(t *testing.T) {
 		}
 		return nil, nil, false
 	})
-	sized := func(key string, size int) relay.Record {
+	sized := func(key string, size int) event.Record {
 		r := kafkatest.Row("t", key, strings.Repeat("x", size), 0)
 		r.Value = r.Value[recordsize.BatchOverhead+recordsize.Of(&r)-size:]
 		require.Equal(t, size, recordsize.BatchOverhead+recordsize.Of(&r))
 		return r
 	}
 	o := Options{Patience: 10 * time.Second}
-	for _, s := range []relay.Sink{
+	for _, s := range []event.Sink{
 		open(t, parsed(t, kafkatest.Properties(seed, "max.request.size", "2000")), o),
 		openTx(t, seed, newLanes(t, seed, 1), o, "max.request.size", "2000"),
 	} {
-		recs := []relay.Record{sized("a", 300), sized("a", limit), sized("a", 300), sized("b", limit-40), sized("c", limit)}
+		recs := []event.Record{sized("a", 300), sized("a", limit), sized("a", 300), sized("b", limit-40), sized("c", limit)}
 		for n := range 40 {
 			recs = append(recs, sized(strconv.Itoa(n), 260+n))
 		}
@@ -113,7 +113,7 @@ func TestMaxRequestSize_ARecordAtTheLimitIsSentAlone(t *testing.T) {
 		require.Less(t, results[1].Receipt.Offset, results[2].Receipt.Offset)
 
 		results = kafkatest.SendNow(t, s, sized("a", limit+1), sized("a", 300), sized("b", 300))
-		require.Equal(t, relay.ClassPermanent, results[0].Failure.Class)
+		require.Equal(t, event.ClassPermanent, results[0].Failure.Class)
 		require.Contains(t, results[0].Failure.Text, "max.request.size")
 		require.Equal(t, conn.Held("t"), results[1].Failure)
 		require.Nil(t, results[2].Failure)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/txn"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -17,17 +17,17 @@ import (
 // broker.
 func BenchmarkSink_Write(b *testing.B) {
 	addr := kafkatest.RealBroker(b)
-	onSizes(b, addr, 1, func(b *testing.B) relay.Sink { return open(b, parsed(b, kafkatest.Properties(addr)), Options{}) })
+	onSizes(b, addr, 1, func(b *testing.B) event.Sink { return open(b, parsed(b, kafkatest.Properties(addr)), Options{}) })
 }
 
 // BenchmarkTransactions_Write is the same in transactions, of 8 lanes.
 func BenchmarkTransactions_Write(b *testing.B) {
 	addr := kafkatest.RealBroker(b)
-	onSizes(b, addr, 2*txn.Slots, func(b *testing.B) relay.Sink { return openTx(b, addr, newLanes(b, addr, 8), Options{}) })
+	onSizes(b, addr, 2*txn.Slots, func(b *testing.B) event.Sink { return openTx(b, addr, newLanes(b, addr, 8), Options{}) })
 }
 
 // onSizes measures Writes of three sizes, after some that connect and learn the topic.
-func onSizes(b *testing.B, addr string, before int, open func(b *testing.B) relay.Sink) {
+func onSizes(b *testing.B, addr string, before int, open func(b *testing.B) event.Sink) {
 	for _, size := range []int{1, 100, 2000} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			topic := kafkatest.NewTopic(b, addr, 12, nil)
@@ -36,21 +36,21 @@ func onSizes(b *testing.B, addr string, before int, open func(b *testing.B) rela
 	}
 }
 
-func benchmarkRecords(topic string, size int) []relay.Record {
+func benchmarkRecords(topic string, size int) []event.Record {
 	value := bytes.Repeat([]byte("x"), 170)
-	recs := make([]relay.Record, size)
+	recs := make([]event.Record, size)
 	for i := range recs {
-		recs[i] = relay.Record{Topic: topic, Key: fmt.Appendf(nil, "order-%d", i), Value: value, Headers: []relay.Header{
+		recs[i] = event.Record{Topic: topic, Key: fmt.Appendf(nil, "order-%d", i), Value: value, Headers: []event.Header{
 			{Name: "event_id", Value: fmt.Appendf(nil, "%036d", i)}, {Name: "event_type", Value: []byte("OrderCreated")},
 			{Name: "aggregate_type", Value: []byte("order")}},
-			Row: relay.RowID(fmt.Sprint(i)), Event: uint64(i), Lane: int32(i % 8)}
+			Row: event.RowID(fmt.Sprint(i)), Event: uint64(i), Lane: int32(i % 8)}
 	}
 	return recs
 }
 
-func benchmarkWrite(b *testing.B, s relay.Sink, before int, recs []relay.Record) {
+func benchmarkWrite(b *testing.B, s event.Sink, before int, recs []event.Record) {
 	var failed atomic.Int64
-	report := func(_ int, r relay.Result) {
+	report := func(_ int, r event.Result) {
 		switch {
 		case r.Failure != nil:
 			failed.Add(1)

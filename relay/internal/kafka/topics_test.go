@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -22,7 +22,7 @@ func TestSink_MissingTopicIsNoticedOnceItExists(t *testing.T) {
 		name := kafkatest.UniqueName("late")
 		s := open(t, parsed(t, kafkatest.Properties(seed)), Options{UnknownTopicGrace: time.Hour})
 		f := kafkatest.Send(t, s, kafkatest.Record(name, "k", "v"))[0].Failure
-		require.Equal(t, relay.ClassPermanent, f.Class)
+		require.Equal(t, event.ClassPermanent, f.Class)
 		require.Equal(t, time.Hour, f.Grace)
 		require.Equal(t, "topic "+name+": does not exist", f.Text)
 		require.Contains(t, f.Hint, "kafka-topics.sh --bootstrap-server "+seed+" --create --topic '"+name+"' --partitions 12 --replication-factor ")
@@ -80,11 +80,11 @@ func TestSink_TopicDeletedAndCreatedAgain(t *testing.T) {
 			require.Eventually(t, func() bool {
 				results := kafkatest.Send(t, s, kafkatest.Record(name, "k", fmt.Sprint(sent)), kafkatest.Record(other, "k", "v"))
 				if results[1].Failure != nil {
-					require.Equal(t, relay.ClassUnavailable, results[1].Failure.Class)
+					require.Equal(t, event.ClassUnavailable, results[1].Failure.Class)
 				}
 				if f := results[0].Failure; f != nil {
-					require.Contains(t, []relay.Class{relay.ClassUnavailable, relay.ClassPermanent}, f.Class)
-					require.True(t, f.Class == relay.ClassUnavailable || f.Grace > 0, "%v", f)
+					require.Contains(t, []event.Class{event.ClassUnavailable, event.ClassPermanent}, f.Class)
+					require.True(t, f.Class == event.ClassUnavailable || f.Grace > 0, "%v", f)
 					return false
 				}
 				sent++
@@ -137,10 +137,10 @@ func TestSink_RefreshesMetadataInTheBackground(t *testing.T) {
 	require.Nil(t, kafkatest.Send(t, s, kafkatest.Record(topic, "k", "v"))[0].Failure)
 	kafkatest.SetTopicConfig(t, seed, topic, "cleanup.policy", "compact")
 	require.Eventually(t, func() bool {
-		f := kafkatest.Send(t, s, relay.Record{Topic: topic, Value: []byte("v")})[0].Failure
-		return f != nil && f.Code == "INVALID_RECORD" && f.Class == relay.ClassPermanent && strings.Contains(f.Text, "compacted")
+		f := kafkatest.Send(t, s, event.Record{Topic: topic, Value: []byte("v")})[0].Failure
+		return f != nil && f.Code == "INVALID_RECORD" && f.Class == event.ClassPermanent && strings.Contains(f.Text, "compacted")
 	}, kafkatest.HangLimit, 10*time.Millisecond)
-	require.Nil(t, kafkatest.Send(t, s, kafkatest.Record(topic, "k", "v"), relay.Record{Topic: topic, Key: []byte("k")})[1].Failure, "a tombstone has a key")
+	require.Nil(t, kafkatest.Send(t, s, kafkatest.Record(topic, "k", "v"), event.Record{Topic: topic, Key: []byte("k")})[1].Failure, "a tombstone has a key")
 
 	// The cached settings stay in use while they cannot be refreshed.
 	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Err: kerr.BrokerNotAvailable, Count: -1})

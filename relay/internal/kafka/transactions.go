@@ -3,15 +3,15 @@ package kafka
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 	"github.com/postrider/postrider/relay/internal/kafka/txn"
 )
 
-var _ relay.Sink = (*Transactions)(nil)
+var _ event.Sink = (*Transactions)(nil)
 
-// Transactions is a relay.Sink for one flow that publishes exactly once. A Write is one Kafka transaction, which holds its
+// Transactions is a event.Sink for one flow that publishes exactly once. A Write is one Kafka transaction, which holds its
 // records, a list of their rows, and the group's offsets for their lanes. A reader of committed records sees all of it or
 // nothing, and so does a relay that takes the lanes over.
 //
@@ -48,14 +48,14 @@ func (t *Transactions) NextWriteBytes(last int64) int64 { return t.conn.Window.N
 // Transactional tells the relay that a crash repeats no event, so it may keep more in flight.
 func (t *Transactions) Transactional() bool { return true }
 
-// Write implements relay.Sink. Writes take turns: a second one waits for the first to end. It also waits while too many of
+// Write implements event.Sink. Writes take turns: a second one waits for the first to end. It also waits while too many of
 // the flow's transactions are not marked. Every record is reported when it returns, unless ctx has ended; the open
 // transaction is then finished and reported in the background. On a closed sink it returns without reporting anything.
-func (t *Transactions) Write(ctx context.Context, recs []relay.Record, report func(i int, r relay.Result)) {
+func (t *Transactions) Write(ctx context.Context, recs []event.Record, report func(i int, r event.Result)) {
 	t.producer.Write(ctx, recs, report)
 }
 
-// Close implements relay.Sink. It must not be called from a report. The error counts the records that were dropped: either
+// Close implements event.Sink. It must not be called from a report. The error counts the records that were dropped: either
 // they were not committed, or the lanes' next owner will read that they were. Ending the open transaction may take half
 // a second longer than ctx.
 func (t *Transactions) Close(ctx context.Context) error { return t.producer.Close(ctx) }

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -28,7 +28,7 @@ func TestSink_BufferMemoryBoundsUnacknowledgedRecords(t *testing.T) {
 	s := open(t, parsed(t, kafkatest.Properties(seed, "buffer.memory", "1048576")), Options{})
 	require.Nil(t, kafkatest.Send(t, s, kafkatest.Record("open", "k", "v"))[0].Failure)
 	resume := kafkatest.Stall(k, "stalled")
-	big := make([]relay.Record, 20)
+	big := make([]event.Record, 20)
 	for i := range big {
 		big[i] = kafkatest.Record("stalled", "k", strings.Repeat("x", 100_000))
 	}
@@ -36,7 +36,7 @@ func TestSink_BufferMemoryBoundsUnacknowledgedRecords(t *testing.T) {
 	require.Zero(t, late.Reported(), "one write is taken whole, whatever its size")
 	require.Greater(t, s.Health().Bytes, int64(1<<20))
 	f := kafkatest.SendNow(t, s, kafkatest.Record("open", "k", "v"))[0].Failure
-	require.Equal(t, relay.ClassUnavailable, f.Class)
+	require.Equal(t, event.ClassUnavailable, f.Class)
 	require.Equal(t, CodeBufferFull, f.Code)
 	require.Contains(t, f.Text, "the limit is 1048576 (buffer.memory)")
 	resume()
@@ -50,7 +50,7 @@ func TestSink_OneRequestForAWrite(t *testing.T) {
 	k := kafkatest.Cluster(t, kfake.SeedTopics(6, "a", "b", "c"))
 	seed := k.ListenAddrs()[0]
 	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
-	var recs []relay.Record
+	var recs []event.Record
 	for i := range 600 {
 		recs = append(recs, kafkatest.Record(string(rune('a'+i%3)), fmt.Sprint(i), "v"))
 	}
@@ -83,7 +83,7 @@ func TestSink_CloseWhileOthersWrite(t *testing.T) {
 		for g := range 4 {
 			writers.Go(func() {
 				for n := range 50 {
-					s.Write(t.Context(), []relay.Record{kafkatest.Record("t", fmt.Sprint(g), fmt.Sprint(n))}, func(_ int, r relay.Result) {
+					s.Write(t.Context(), []event.Record{kafkatest.Record("t", fmt.Sprint(g), fmt.Sprint(n))}, func(_ int, r event.Result) {
 						if closed.Load() {
 							t.Error("reported after Close had returned")
 						}
@@ -138,10 +138,10 @@ func TestSink_KeylessRecordsAvoidBusyPartitions(t *testing.T) {
 	s := open(t, parsed(t, kafkatest.Properties(k.ListenAddrs()[0])), Options{Patience: time.Second})
 	lookUp(t, s, "t")
 	fault := k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "t", Partitions: []int32{1}, Err: kerr.NotEnoughReplicas, Count: -1})
-	late := kafkatest.Begin(t.Context(), s, relay.Record{Topic: "t", Value: []byte("v"), Partition: new(int32(1))})
+	late := kafkatest.Begin(t.Context(), s, event.Record{Topic: "t", Value: []byte("v"), Partition: new(int32(1))})
 	require.Zero(t, late.Reported())
 	for range 30 {
-		r := kafkatest.Send(t, s, relay.Record{Topic: "t", Value: []byte("v")})[0]
+		r := kafkatest.Send(t, s, event.Record{Topic: "t", Value: []byte("v")})[0]
 		require.Nil(t, r.Failure)
 		require.NotEqualValues(t, 1, r.Receipt.Partition)
 	}
@@ -158,7 +158,7 @@ func TestSink_ReleasesAcknowledgedPayloads(t *testing.T) {
 	resume := kafkatest.Stall(k, "stalled")
 	value := make([]byte, 500_000)
 	held := weak.Make(&value[0])
-	recs := []relay.Record{{Topic: "open", Key: []byte("k"), Value: value}, kafkatest.Record("stalled", "k", "v")}
+	recs := []event.Record{{Topic: "open", Key: []byte("k"), Value: value}, kafkatest.Record("stalled", "k", "v")}
 	value = nil
 	p := beginStalled(t, s, recs...)
 	p.Await(t, 1)
@@ -173,7 +173,7 @@ func TestSink_ReleasesAcknowledgedPayloads(t *testing.T) {
 }
 
 // beginStalled stops waiting once the records are in flight, because Write allows a large one a long time.
-func beginStalled(t *testing.T, s *Sink, recs ...relay.Record) *kafkatest.Write {
+func beginStalled(t *testing.T, s *Sink, recs ...event.Record) *kafkatest.Write {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

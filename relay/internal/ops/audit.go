@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -41,7 +41,7 @@ type AuditSelection struct {
 	EventIDs []string          `json:"event_ids"` // the first repairBatch, or of a discard as many as fit maxAuditBytes
 }
 
-func auditSelection(f relay.Filter, first []relay.EventRow) AuditSelection {
+func auditSelection(f event.Filter, first []event.EventRow) AuditSelection {
 	s := AuditSelection{Filters: map[string]string{}, EventIDs: []string{}}
 	for name, values := range FilterValues(f) {
 		if name != "id" {
@@ -101,11 +101,11 @@ func Audited(ctx context.Context, table *sqlstore.Admin, a Audit, action string,
 		inserting = ctx
 	}
 	if err := log.Insert(inserting, &entry); err != nil {
-		setup := relay.AsSetup(err)
+		setup := event.AsSetup(err)
 		if setup == nil && !a.BestEffort {
 			return "", err
 		}
-		if !a.implicit || setup == nil || setup.Kind != relay.SetupNotFound {
+		if !a.implicit || setup == nil || setup.Kind != event.SetupNotFound {
 			warn(fmt.Sprintf("this action (%s) is not audited: %v", action, err))
 		}
 		_, err = act()

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -23,7 +23,7 @@ type EventPage struct {
 }
 
 // BrowseEvents returns up to f.Limit events after a cursor, newest first. It examines at most scan rows.
-func BrowseEvents(ctx context.Context, store store.Outbox, f relay.Filter, cursor string, scan int) (EventPage, error) {
+func BrowseEvents(ctx context.Context, store store.Outbox, f event.Filter, cursor string, scan int) (EventPage, error) {
 	found, err := store.Browse(ctx, f, sqlstore.Window{Cursor: cursor, Rows: scan, Until: time.Now().Add(TimeLimit(browseTime))})
 	page := EventPage{Events: make([]Event, len(found.Rows)), NextCursor: NullString(found.Next), Scanned: found.Scanned}
 	for i := range found.Rows {
@@ -35,8 +35,8 @@ func BrowseEvents(ctx context.Context, store store.Outbox, f relay.Filter, curso
 // UnmappedFilters returns the set of filter parameters for which the table has no column.
 func UnmappedFilters(ctx context.Context, store store.Outbox) map[string]bool {
 	table := store.Queue().SQL()
-	unmapped := map[string]bool{"since": table.Rejects(ctx, relay.Filter{Since: time.Hour})}
-	var probe relay.Filter
+	unmapped := map[string]bool{"since": table.Rejects(ctx, event.Filter{Since: time.Hour})}
+	var probe event.Filter
 	for name, field := range textFilters(&probe) {
 		*field = "x"
 		unmapped[name] = table.Rejects(ctx, probe)
@@ -48,7 +48,7 @@ func UnmappedFilters(ctx context.Context, store store.Outbox) map[string]bool {
 
 // FindEvent looks up an id as it was pasted: exactly, then without surrounding spaces and quotes.
 // It returns nil if there is no such event.
-func FindEvent(ctx context.Context, store store.Outbox, id string) (*relay.EventRow, error) {
+func FindEvent(ctx context.Context, store store.Outbox, id string) (*event.EventRow, error) {
 	row, found, err := store.Get(ctx, id)
 	switch {
 	case found:

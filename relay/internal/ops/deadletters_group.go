@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/postrider/postrider/relay/internal/deadfacts"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -33,7 +33,7 @@ func (gs *Groups) DeadLetters(g ConsumerGroup) GroupDeadLetters { return GroupDe
 // DeadLetterPage is part of a listing, oldest first.
 type DeadLetterPage struct {
 	Letters []DeadLetter `json:"letters"`
-	Total   relay.Count  `json:"total"`          // on this page and later ones
+	Total   event.Count  `json:"total"`          // on this page and later ones
 	Origins []string     `json:"-"`              // the topics that the open ones came from
 	Next    string       `json:"next,omitempty"` // the cursor of the next page
 	NoTopic bool         `json:"topic_missing"`
@@ -82,7 +82,7 @@ func (g GroupDeadLetters) List(ctx context.Context, f deadletters.Filter, after 
 	var last deadLetterCursor
 	if after != "" {
 		if _, err := fmt.Sscanf(after, deadLetterCursorFormat, &last[0], &last[1], &last[2]); err != nil || last.String() != after {
-			return page, &relay.SetupError{Kind: relay.SetupUsage, Thing: "after", Reason: "is not a cursor", Fix: "pass next from the previous page"}
+			return page, &event.SetupError{Kind: event.SetupUsage, Thing: "after", Reason: "is not a cursor", Fix: "pass next from the previous page"}
 		}
 		f.Since = time.UnixMilli(last[0])
 	}
@@ -133,7 +133,7 @@ func (g GroupDeadLetters) Get(ctx context.Context, id string) (*deadletters.Full
 		found, err = topic.Get(ctx, id)
 		return err
 	})
-	if setup := relay.AsSetup(err); err != nil && (setup == nil || setup.Kind != relay.SetupNotFound) {
+	if setup := event.AsSetup(err); err != nil && (setup == nil || setup.Kind != event.SetupNotFound) {
 		return nil, err
 	}
 	for i := range slices.Backward(found) {
@@ -141,7 +141,7 @@ func (g GroupDeadLetters) Get(ctx context.Context, id string) (*deadletters.Full
 			return &found[i], nil
 		}
 	}
-	return nil, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "dead-letter record " + id, Reason: "not found for group " + g.Name,
+	return nil, &event.SetupError{Kind: event.SetupNotFound, Thing: "dead-letter record " + id, Reason: "not found for group " + g.Name,
 		Fix: "check the group's list; old records expire with the topic's retention"}
 }
 
@@ -149,7 +149,7 @@ func (g GroupDeadLetters) Get(ctx context.Context, id string) (*deadletters.Full
 func (g GroupDeadLetters) Restrict(act deadletters.Act) (deadletters.Act, error) {
 	act.Filter, act.FieldRules = g.narrow(act.Filter), len(g.cfg.Protect.Rules) > 0
 	if !slices.Contains(g.Topics, act.Filter.Topic) {
-		return act, &relay.SetupError{Kind: relay.SetupUsage, Thing: "origin", Reason: "must be a topic of this outbox that the group reads",
+		return act, &event.SetupError{Kind: event.SetupUsage, Thing: "origin", Reason: "must be a topic of this outbox that the group reads",
 			Fix: "use " + strings.Join(g.Topics, " or ")}
 	}
 	return act, nil

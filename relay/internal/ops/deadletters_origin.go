@@ -11,8 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
 	"github.com/postrider/postrider/relay/internal/text/credential"
@@ -23,8 +24,8 @@ type Origins []*origin
 
 type origin struct {
 	name     string // for --outbox; empty outside a list
-	router   relay.Router
-	encoder  relay.Encoder
+	router   record.Router
+	encoder  record.Encoder
 	compacts func() bool // whether record.json: auto does, which the payload column's type decides
 
 	partitioner partitioner.Name
@@ -64,7 +65,7 @@ func newOrigin(ctx context.Context, cfg *config.Config, name string) *origin {
 // Check is a deadletters.Act.CheckCopy. A copy does not name its outbox, so it must suit all that route its event to
 // its topic or, if none does, all of them.
 func (all Origins) Check(l *deadletters.Letter, r *kgo.Record) (reason, outbox string) {
-	e := relay.Event{ID: l.EventID, Type: l.Type, Payload: r.Value}
+	e := event.Event{ID: l.EventID, Type: l.Type, Payload: r.Value}
 	if r.Key != nil {
 		e.Key = new(string(r.Key))
 	}
@@ -92,7 +93,7 @@ func (all Origins) Check(l *deadletters.Letter, r *kgo.Record) (reason, outbox s
 	return reason, likely[0].name
 }
 
-func (o *origin) refusal(e *relay.Event, r *kgo.Record) string {
+func (o *origin) refusal(e *event.Event, r *kgo.Record) string {
 	const notApplied = ", which a replay does not apply"
 	switch {
 	case o.encoder.Transform != nil:
@@ -106,10 +107,10 @@ func (o *origin) refusal(e *relay.Event, r *kgo.Record) string {
 	want, failure := enc.Encode(e, to)
 	denied := func(h kgo.RecordHeader) bool {
 		return credential.Withheld(enc.DenyHeaders, enc.AllowHeaders, h.Key) && !strings.HasPrefix(h.Key, "postrider_dead_") &&
-			!slices.ContainsFunc(want.Headers, func(own relay.Header) bool { return own.Name == h.Key })
+			!slices.ContainsFunc(want.Headers, func(own event.Header) bool { return own.Name == h.Key })
 	}
 	// Routes cannot be matched without the event's types, which Debezium's headers omit.
-	mayBePlaced := enc.Profile == relay.ProfileDebezium && slices.ContainsFunc(o.router.Routes, func(route relay.Route) bool {
+	mayBePlaced := enc.Profile == record.ProfileDebezium && slices.ContainsFunc(o.router.Routes, func(route record.Route) bool {
 		topic, _ := route.Topic.Static()
 		return (route.Partition != nil || !route.Key.Empty()) && (topic == "" || topic == to.Topic || o.router.Rename != nil)
 	})

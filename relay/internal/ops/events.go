@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -42,7 +42,7 @@ type Event struct {
 }
 
 // EventOf converts a row to its JSON form.
-func EventOf(r *relay.EventRow) Event {
+func EventOf(r *event.EventRow) Event {
 	d := Event{
 		ID: string(r.Row), EventID: r.ID, AggregateType: r.AggregateType, AggregateID: r.AggregateID, EventType: r.Type,
 		Topic: NullString(r.Topic), MessageKey: r.Key, Status: r.Status, RetryCount: r.RetryCount, LastError: NullString(r.LastError),
@@ -74,12 +74,12 @@ func NullTime(t time.Time) *string {
 }
 
 // Scheduled reports whether a row is new and not due yet, and holds back nothing.
-func Scheduled(r *relay.EventRow) bool {
-	return r.State == relay.StateNew && sqlstore.NotDue(r) && !r.BlocksKey
+func Scheduled(r *event.EventRow) bool {
+	return r.State == event.StateNew && sqlstore.NotDue(r) && !r.BlocksKey
 }
 
 // StatusLabel returns the status as the table spells it, and says if it is discarded, scheduled or unknown.
-func StatusLabel(r *relay.EventRow) string {
+func StatusLabel(r *event.EventRow) string {
 	if r.Discarded {
 		return r.Status + " (discarded)"
 	}
@@ -89,14 +89,14 @@ func StatusLabel(r *relay.EventRow) string {
 	if Scheduled(r) {
 		return r.Status + " (scheduled)"
 	}
-	if r.State == relay.StateUnknown { // quoted, so that padding shows
+	if r.State == event.StateUnknown { // quoted, so that padding shows
 		return fmt.Sprintf("%q (unknown)", r.Status)
 	}
 	return r.Status
 }
 
-// GetEvent returns an event with its payload, or a relay.SetupNotFound error.
-func GetEvent(ctx context.Context, store store.Outbox, id string) (relay.EventRow, error) {
+// GetEvent returns an event with its payload, or a event.SetupNotFound error.
+func GetEvent(ctx context.Context, store store.Outbox, id string) (event.EventRow, error) {
 	row, found, err := store.Get(ctx, id)
 	if err == nil && !found {
 		err = eventNotFound(id)
@@ -112,5 +112,5 @@ func eventNotFound(id string) error {
 	if _, err := strconv.Atoi(id); err == nil {
 		fix = "use the EVENT ID column of postrider events list, not ROW"
 	}
-	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "event " + id, Reason: "not found", Fix: fix, Err: ErrNoSuchEvent}
+	return &event.SetupError{Kind: event.SetupNotFound, Thing: "event " + id, Reason: "not found", Fix: fix, Err: ErrNoSuchEvent}
 }

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
@@ -23,15 +23,15 @@ const (
 
 // Cause is a group of failed and dead events with the same kind of error.
 type Cause struct {
-	// Match, as relay.Filter.Error, selects the group among failed and dead events.
+	// Match, as event.Filter.Error, selects the group among failed and dead events.
 	// It is empty for events without an error, which no filter selects.
 	Match    string      `json:"match,omitempty"`
 	Code     string      `json:"code,omitempty"` // empty if another program wrote the error
 	Topic    string      `json:"topic,omitempty"`
 	Message  string      `json:"message"` // of the oldest event
 	Remedy   string      `json:"remedy,omitempty"`
-	Failed   relay.Count `json:"failed"`
-	Dead     relay.Count `json:"dead"`
+	Failed   event.Count `json:"failed"`
+	Dead     event.Count `json:"dead"`
 	Examples []Event     `json:"examples"` // the oldest events
 }
 
@@ -46,7 +46,7 @@ type Failures struct {
 	KeysComplete   bool         `json:"blocked_keys_complete"`
 }
 
-var failedOrDead = relay.Filter{States: []relay.State{relay.StateFailed, relay.StateDead}, Limit: failureSample}
+var failedOrDead = event.Filter{States: []event.State{event.StateFailed, event.StateDead}, Limit: failureSample}
 
 // ReadFailures groups failed and dead events by cause and finds the keys that they block.
 func ReadFailures(ctx context.Context, store store.Outbox) (f Failures, err error) {
@@ -63,17 +63,17 @@ func ReadFailures(ctx context.Context, store store.Outbox) (f Failures, err erro
 }
 
 // failureCauses adds the newest rows to the oldest, so that one large incident does not hide the next.
-func failureCauses(ctx context.Context, table *sqlstore.Admin, rows []relay.EventRow) (causes []Cause, complete bool, err error) {
+func failureCauses(ctx context.Context, table *sqlstore.Admin, rows []event.EventRow) (causes []Cause, complete bool, err error) {
 	if complete = len(rows) < failureSample; !complete {
 		newest, err := table.Newest(ctx, failedOrDead)
 		if err != nil {
 			return nil, false, err
 		}
-		seen := map[relay.RowID]bool{}
+		seen := map[event.RowID]bool{}
 		for i := range rows {
 			seen[rows[i].Row] = true
 		}
-		newest = slices.DeleteFunc(newest, func(r relay.EventRow) bool { return seen[r.Row] })
+		newest = slices.DeleteFunc(newest, func(r event.EventRow) bool { return seen[r.Row] })
 		slices.Reverse(newest)
 		rows, complete = append(rows, newest...), len(newest) < failureSample
 	}
@@ -83,7 +83,7 @@ func failureCauses(ctx context.Context, table *sqlstore.Admin, rows []relay.Even
 
 // groupByCause counts rows the way the filter selects them, by substring. A group therefore absorbs those whose
 // match contains its own.
-func groupByCause(rows []relay.EventRow, exact bool) []Cause {
+func groupByCause(rows []event.EventRow, exact bool) []Cause {
 	found := map[string]Cause{}
 	for i := range slices.Backward(rows) {
 		c := parseCause(rows[i].LastError)
@@ -116,8 +116,8 @@ func (c *Cause) includes(lastError string) bool {
 	return strings.Contains(lastError, c.Match)
 }
 
-func (c *Cause) add(row *relay.EventRow) {
-	if row.State == relay.StateDead {
+func (c *Cause) add(row *event.EventRow) {
+	if row.State == event.StateDead {
 		c.Dead.Value++
 	} else {
 		c.Failed.Value++
@@ -131,7 +131,7 @@ func (c *Cause) add(row *relay.EventRow) {
 }
 
 var (
-	// relayError matches the start of relay.Failure.Error. An invalid topic is quoted.
+	// relayError matches the start of event.Failure.Error. An invalid topic is quoted.
 	relayError = regexp.MustCompile(`^(\[[a-z]+\] ([A-Z0-9_]+):)(?: topic ([\w.-]+):| topic ("(?:[^"\\]|\\.)*"))?`)
 	// sizeLimit matches what tells the size limits apart. It follows the record's size, so the topic is taken from the remedy.
 	sizeLimit = regexp.MustCompile(`^ record is \d+ bytes, (client limit \d+ \([^()]+\)|topic limit [ -~]+? --entity-name '[\w.-]+')`)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
@@ -19,16 +19,16 @@ const (
 type BlockedKey struct {
 	Key     string      `json:"message_key"`
 	Head    Event       `json:"head"`
-	Waiting relay.Count `json:"waiting"` // the key's other unsent events
+	Waiting event.Count `json:"waiting"` // the key's other unsent events
 }
 
 // blockedKeys takes the oldest failed and dead rows.
-func blockedKeys(ctx context.Context, table *sqlstore.Admin, rows []relay.EventRow) (keys []BlockedKey, complete bool, err error) {
+func blockedKeys(ctx context.Context, table *sqlstore.Admin, rows []event.EventRow) (keys []BlockedKey, complete bool, err error) {
 	if table.SkipDead { // dead rows block nothing, and may fill the sample
-		rows, err = table.List(ctx, relay.Filter{States: []relay.State{relay.StateFailed}, Limit: failureSample})
+		rows, err = table.List(ctx, event.Filter{States: []event.State{event.StateFailed}, Limit: failureSample})
 	}
 	if err == nil {
-		var ahead []relay.EventRow
+		var ahead []event.EventRow
 		ahead, err = table.ListAhead(ctx)
 		rows = slices.Concat(rows, ahead)
 	}
@@ -60,7 +60,7 @@ func blockedKeys(ctx context.Context, table *sqlstore.Admin, rows []relay.EventR
 			backlog[*key]--
 		}
 		index[*key] = len(keys)
-		keys = append(keys, BlockedKey{*key, EventOf(&rows[i]), relay.Count{Value: backlog[*key], Exact: exact && complete && err == nil}})
+		keys = append(keys, BlockedKey{*key, EventOf(&rows[i]), event.Count{Value: backlog[*key], Exact: exact && complete && err == nil}})
 	}
 	slices.SortStableFunc(keys, func(a, b BlockedKey) int { return cmp.Compare(b.Waiting.Value, a.Waiting.Value) })
 	return keys[:min(len(keys), maxBlockedKeys)], complete && len(keys) <= maxBlockedKeys, nil

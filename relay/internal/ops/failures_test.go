@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestParseCause(t *testing.T) {
@@ -32,9 +32,9 @@ func FuzzCausesCountWhatTheirFilterSelects(f *testing.F) {
 	f.Add("[permanent] A: topic orders: x (do it)|[permanent] A: topic orders2: x|[permanent] AB: y")
 	f.Add("timeout|read timeout|timeout after 5 s||\xff|\x00boom\xff|[relay] A: ) (")
 	f.Fuzz(func(t *testing.T, texts string) {
-		var rows []relay.EventRow
+		var rows []event.EventRow
 		for text := range strings.SplitSeq(texts, "|") {
-			rows = append(rows, relay.EventRow{LastError: text})
+			rows = append(rows, event.EventRow{LastError: text})
 		}
 		covered := map[int]bool{}
 		for _, c := range groupByCause(rows, true) {
@@ -45,7 +45,7 @@ func FuzzCausesCountWhatTheirFilterSelects(f *testing.F) {
 					selected++
 				}
 			}
-			require.NoError(t, setFilter(new(relay.Filter), "error", c.Match))
+			require.NoError(t, setFilter(new(event.Filter), "error", c.Match))
 			require.Positive(t, selected)
 			require.Equal(t, selected, c.Failed.Value)
 		}

@@ -8,28 +8,28 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 // FilterStates are the states that a filter can select.
-var FilterStates = []relay.State{relay.StateNew, relay.StateScheduled, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead,
-	relay.StateDiscarded, sqlstore.StateAhead, relay.StateAbandoned, relay.StateUnknown}
+var FilterStates = []event.State{event.StateNew, event.StateScheduled, event.StateSending, event.StateSent, event.StateFailed, event.StateDead,
+	event.StateDiscarded, sqlstore.StateAhead, event.StateAbandoned, event.StateUnknown}
 
 // FilterStateNames lists FilterStates for help and error messages.
 const FilterStateNames = "NEW, SENDING, SENT, FAILED, DEAD, DISCARDED, SCHEDULED (new, due later), AHEAD (new, dated in the future), ABANDONED (expired claim) or UNKNOWN"
 
 var filterParameters = []string{"id", "status", "type", "aggregate_type", "key", "topic", "since", "error", "limit"}
 
-func textFilters(f *relay.Filter) map[string]*string {
+func textFilters(f *event.Filter) map[string]*string {
 	return map[string]*string{"type": &f.Type, "aggregate_type": &f.AggregateType, "key": &f.Key, "topic": &f.Topic, "error": &f.Error}
 }
 
 // ParseFilter reads a filter from query parameters, skipping empty values. paging names the caller's other
 // parameters, of which only "after" is read.
 // Any other unknown name is an error, because dropping a misspelled filter would select more events.
-func ParseFilter(query url.Values, paging ...string) (f relay.Filter, err error) {
+func ParseFilter(query url.Values, paging ...string) (f event.Filter, err error) {
 	known := slices.Concat(filterParameters, paging)
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		switch {
@@ -51,7 +51,7 @@ func ParseFilter(query url.Values, paging ...string) (f relay.Filter, err error)
 	return f, nil
 }
 
-func setFilter(f *relay.Filter, name, value string) (err error) {
+func setFilter(f *event.Filter, name, value string) (err error) {
 	if value == "" {
 		return nil
 	}
@@ -63,10 +63,10 @@ func setFilter(f *relay.Filter, name, value string) (err error) {
 	case "id":
 		f.EventIDs = append(f.EventIDs, value)
 	case "after":
-		f.After = relay.RowID(value)
+		f.After = event.RowID(value)
 	case "status":
 		for word := range strings.SplitSeq(value, ",") {
-			state := relay.State(strings.ToUpper(strings.TrimSpace(word)))
+			state := event.State(strings.ToUpper(strings.TrimSpace(word)))
 			if !slices.Contains(FilterStates, state) {
 				return badFilter(name, "has the unknown state "+strconv.Quote(word), "use "+FilterStateNames)
 			}
@@ -89,11 +89,11 @@ func setFilter(f *relay.Filter, name, value string) (err error) {
 }
 
 func badFilter(name, reason, fix string) error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "filter " + name, Reason: reason, Fix: fix}
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "filter " + name, Reason: reason, Fix: fix}
 }
 
 // FilterValues is the inverse of ParseFilter, without the paging parameters limit and after.
-func FilterValues(f relay.Filter) url.Values {
+func FilterValues(f event.Filter) url.Values {
 	query := url.Values{}
 	for name, value := range textFilters(&f) {
 		if *value != "" {
@@ -117,4 +117,4 @@ func FilterValues(f relay.Filter) url.Values {
 }
 
 // Selective reports whether f has a condition. A filter without one matches every event.
-func Selective(f relay.Filter) bool { return len(FilterValues(f)) > 0 }
+func Selective(f event.Filter) bool { return len(FilterValues(f)) > 0 }

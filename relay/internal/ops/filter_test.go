@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func FuzzFilterSurvivesARoundTrip(f *testing.F) {
@@ -17,7 +17,7 @@ func FuzzFilterSurvivesARoundTrip(f *testing.F) {
 		query, _ := url.ParseQuery(raw)
 		want, err := ParseFilter(query, "after")
 		if err != nil {
-			require.Equal(t, relay.SetupUsage, relay.AsSetup(err).Kind)
+			require.Equal(t, event.SetupUsage, event.AsSetup(err).Kind)
 			return
 		}
 		got, err := ParseFilter(FilterValues(want))

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -20,7 +20,7 @@ func OrdersByIDAlone(cfg *config.Config, a *sqlstore.Admin) bool {
 }
 
 // IDBlocks is mapping.IDBlocks for rows with integer ids.
-func IDBlocks(table *sqlstore.Admin, rows []relay.EventRow) string {
+func IDBlocks(table *sqlstore.Admin, rows []event.EventRow) string {
 	var sample []mapping.IDSample
 	for i := range rows {
 		sample = mapping.AppendIDSample(sample, &rows[i].Event)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config/infer"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -20,8 +20,8 @@ const (
 
 // LeftState returns a refusal if a first start would publish past a row that the old relay left failed or claimed, under a
 // status that the configuration does not know. In log-only mode it looks at the rows of the snapshot, and needs no queue.
-func LeftState(ctx context.Context, cfg *store.Target, queue store.Queue) (refusal *relay.SetupError, err error) {
-	if cfg.Outbox.Preset != "none" || cfg.Relay.Claim != relay.ClaimLanes {
+func LeftState(ctx context.Context, cfg *store.Target, queue store.Queue) (refusal *event.SetupError, err error) {
+	if cfg.Outbox.Preset != "none" || cfg.Relay.Claim != event.ClaimLanes {
 		return nil, nil
 	}
 	if !cfg.LogOnly() {
@@ -34,22 +34,22 @@ func LeftState(ctx context.Context, cfg *store.Target, queue store.Queue) (refus
 	return refusal, err
 }
 
-func leftState(ctx context.Context, counter relay.UnknownCounter, table *sqlstore.Admin) (*relay.SetupError, error) {
+func leftState(ctx context.Context, counter event.UnknownCounter, table *sqlstore.Admin) (*event.SetupError, error) {
 	if n, err := counter.CountUnknown(ctx); err != nil || n.Value == 0 {
 		return nil, err
 	}
-	left, err := table.Newest(ctx, relay.Filter{States: []relay.State{relay.StateUnknown}, Limit: leftSample})
+	left, err := table.Newest(ctx, event.Filter{States: []event.State{event.StateUnknown}, Limit: leftSample})
 	if err != nil {
 		return nil, err
 	}
 	pending, _, err := table.BacklogByKey(ctx)
-	i := slices.IndexFunc(left, func(row relay.EventRow) bool {
+	i := slices.IndexFunc(left, func(row event.EventRow) bool {
 		return row.Key != nil && pending[*row.Key] > 0 && row.Age < givenUpAfter && infer.LooksUnsent(row.Status)
 	})
 	if err != nil || i < 0 {
 		return nil, err
 	}
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.states",
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "outbox.states",
 		Reason: fmt.Sprintf("does not say what %.40q means; event %.100q has that status, and other events of its key would be published without it", left[i].Status, left[i].ID),
 		Fix: "to publish such rows in their place, set outbox.states.failed or outbox.states.sending to that value, or add it to outbox.states.new\n" +
 			"to hold their keys until you retry or discard them, set outbox.states.dead to it\n" +

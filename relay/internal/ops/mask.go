@@ -11,13 +11,14 @@ import (
 	"github.com/postrider/postrider/internal/jsonpath"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
+	"github.com/postrider/postrider/relay/internal/record"
 )
 
 // MaskPayload returns an event's payload for display, with every field of protect.rules masked. It needs no keys.
 // An error says why nothing may be shown, and never quotes the payload.
-func MaskPayload(cfg *config.Config, e *relay.Event) ([]byte, error) {
+func MaskPayload(cfg *config.Config, e *event.Event) ([]byte, error) {
 	rules := displayRules(cfg, e.Type)
 	if len(rules) == 0 || len(e.Payload) == 0 {
 		return e.Payload, nil
@@ -47,7 +48,7 @@ func MaskDeadLetter(cfg *config.Config, l *deadletters.Full) ([]byte, error) {
 	if l.Withheld {
 		return nil, errors.New("the relay could not protect it; it remains in the database")
 	}
-	e := relay.Event{ID: l.EventID, Type: l.Type, Payload: l.Payload}
+	e := event.Event{ID: l.EventID, Type: l.Type, Payload: l.Payload}
 	origins := []*config.Config{cfg}
 	for _, entry := range cfg.Outboxes() {
 		origins = append(origins, &entry.Config)
@@ -70,13 +71,13 @@ func MaskDeadLetter(cfg *config.Config, l *deadletters.Full) ([]byte, error) {
 		}
 		e.Payload = event.Data
 	}
-	if envelope != relay.EnvelopeNone && l.Group != "" { // the relay's copies have none
+	if envelope != record.EnvelopeNone && l.Group != "" { // the relay's copies have none
 		value, _ := jsonpath.Read(e.Payload)
 		inner := value.Find(jsonpath.Path{{Name: "payload"}})
 		if inner == nil {
 			return nil, fmt.Errorf("the value does not match record.envelope: %s", envelope)
 		}
-		if e.Payload = inner; envelope == relay.EnvelopeEventuate {
+		if e.Payload = inner; envelope == record.EnvelopeEventuate {
 			e.Payload = inner.Text()
 		}
 	}

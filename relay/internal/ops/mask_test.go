@@ -10,15 +10,15 @@ import (
 	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
+	"github.com/postrider/postrider/relay/internal/record"
 )
 
 func TestMaskDeadLetter(t *testing.T) {
 	const plain, masked = `{"card": "SECRET", "n": 1.0}`, `{"card": "***", "n": 1.0}`
 	for name, c := range map[string]struct {
-		envelope                       relay.Envelope
+		envelope                       record.Envelope
 		eventType, header, value, want string // nothing wanted: an error
 	}{
 		"plain":       {"none", "Paid", "", plain, masked},

@@ -12,7 +12,8 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -35,11 +36,11 @@ type Topics struct {
 }
 
 // Browse reads rows as sqlstore.Admin.Browse does.
-type Browse func(context.Context, relay.Filter, sqlstore.Window) (sqlstore.Listing, error)
+type Browse func(context.Context, event.Filter, sqlstore.Window) (sqlstore.Listing, error)
 
 // BrowseRows reads both tables in log-only mode. Unlike Outbox.Browse, it does not ask Kafka for the events' states.
 func BrowseRows(cfg *config.Config, outbox store.Outbox) Browse {
-	return func(ctx context.Context, f relay.Filter, w sqlstore.Window) (sqlstore.Listing, error) {
+	return func(ctx context.Context, f event.Filter, w sqlstore.Window) (sqlstore.Listing, error) {
 		page, err := outbox.Queue().SQL().Browse(ctx, f, w)
 		if err == nil && cfg.LogOnly() {
 			if table, err := outbox.Table(ctx); err == nil { // this mode does not require SELECT on it
@@ -65,7 +66,7 @@ type Configured struct {
 // ConfiguredTopics walks the routes.
 func ConfiguredTopics(cfg *config.Config) (c Configured) {
 	router := cfg.Router()
-	for _, route := range append(slices.Clip(router.Routes), relay.Route{Topic: router.Default}) {
+	for _, route := range append(slices.Clip(router.Routes), record.Route{Topic: router.Default}) {
 		name, static := RouteTopic(router, route)
 		if static {
 			c.Routed = append(c.Routed, name)
@@ -83,7 +84,7 @@ func ConfiguredTopics(cfg *config.Config) (c Configured) {
 }
 
 // RouteTopic returns a route's topic if all its events have the same, and otherwise what remains of its template.
-func RouteTopic(router relay.Router, route relay.Route) (name string, static bool) {
+func RouteTopic(router record.Router, route record.Route) (name string, static bool) {
 	name = route.Topic.String()
 	for variable, value := range map[string]string{"${aggregate_type}": route.AggregateType, "${event_type}": route.EventType} {
 		if value != "" {
@@ -98,7 +99,7 @@ func RouteTopic(router relay.Router, route relay.Route) (name string, static boo
 }
 
 // RoutedTopics returns the topics of the rows, each once.
-func RoutedTopics(cfg *config.Config, rows []relay.EventRow) (names []string) {
+func RoutedTopics(cfg *config.Config, rows []event.EventRow) (names []string) {
 	router, seen := cfg.Router(), map[string]bool{}
 	for i := range rows {
 		if to, failure := router.Route(&rows[i].Event); failure == nil && !seen[to.Topic] {
@@ -110,7 +111,7 @@ func RoutedTopics(cfg *config.Config, rows []relay.EventRow) (names []string) {
 
 // RecentTopics returns the topics of as many of the newest rows as it can read in about the given time.
 func RecentTopics(ctx context.Context, cfg *config.Config, browse Browse, within time.Duration) (Topics, error) {
-	page, err := browse(ctx, relay.Filter{Limit: topicRows}, sqlstore.Window{Rows: topicRows, Until: time.Now().Add(TimeLimit(within))})
+	page, err := browse(ctx, event.Filter{Limit: topicRows}, sqlstore.Window{Rows: topicRows, Until: time.Now().Add(TimeLimit(within))})
 	return Topics{RoutedTopics(cfg, page.Rows), len(page.Rows) == 0 || page.Next != "" || cfg.Relay.AfterSend != "mark"}, err
 }
 
@@ -127,7 +128,7 @@ func (gs *Groups) DeadLetteredTopics(ctx context.Context, client *kgo.Client, br
 			for topic, origin := range counted.Origins {
 				if ids := origin.EventIDs; len(ids) > 0 && !slices.Contains(known, topic) {
 					// The id column may reject another service's ids, which must not fail the other lookups.
-					page, _ := browse(ctx, relay.Filter{EventIDs: ids, Limit: deadfacts.MaxEventIDs}, sqlstore.Window{Rows: deadfacts.MaxEventIDs})
+					page, _ := browse(ctx, event.Filter{EventIDs: ids, Limit: deadfacts.MaxEventIDs}, sqlstore.Window{Rows: deadfacts.MaxEventIDs})
 					found[i] = append(found[i], RoutedTopics(&gs.cfg.Config, page.Rows)...)
 				}
 			}

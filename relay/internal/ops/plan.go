@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -16,11 +16,11 @@ const planSample = 10
 // Plan is a retry, discard or replay whose events are selected but not changed yet.
 type Plan struct {
 	Repair                  // Done is the number of events selected
-	Sample []relay.EventRow // the oldest few
+	Sample []event.EventRow // the oldest few
 	Topics map[string]int64 // all events by their present topic, if RepairOptions.Router is set
 
 	verb, toTopic string
-	filter        relay.Filter
+	filter        event.Filter
 	ids           []string // row ids for a replay, otherwise event ids
 	selection     AuditSelection
 	scheduled     bool // some of its oldest events are
@@ -28,9 +28,9 @@ type Plan struct {
 
 // PlanRepair selects the events for verb, which is "retry", "discard" or "replay", and passes order warnings to o.Warn.
 // It rejects an empty filter.
-func PlanRepair(ctx context.Context, store store.Outbox, verb string, filter relay.Filter, o RepairOptions) (*Plan, error) {
+func PlanRepair(ctx context.Context, store store.Outbox, verb string, filter event.Filter, o RepairOptions) (*Plan, error) {
 	if !Selective(filter) {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: verb, Reason: "no events selected", Fix: "select events by id, status or another filter"}
+		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: verb, Reason: "no events selected", Fix: "select events by id, status or another filter"}
 	}
 	r := newRepair(store, verb, o)
 	if verb == "replay" {
@@ -44,7 +44,7 @@ func PlanRepair(ctx context.Context, store store.Outbox, verb string, filter rel
 }
 
 // describe fills in a plan of total events from the oldest of them.
-func (r *repair) describe(ctx context.Context, p *Plan, first []relay.EventRow, total int) {
+func (r *repair) describe(ctx context.Context, p *Plan, first []event.EventRow, total int) {
 	r.selection = auditSelection(p.filter, first)
 	if r.ToTopic != "" {
 		r.selection.Filters["to_topic"] = r.ToTopic
@@ -67,7 +67,7 @@ func (r *repair) describe(ctx context.Context, p *Plan, first []relay.EventRow, 
 }
 
 // countTopics adds rows to the counts of the topics that they are routed to, valid or not.
-func (r *repair) countTopics(counts map[string]int64, rows []relay.EventRow) map[string]int64 {
+func (r *repair) countTopics(counts map[string]int64, rows []event.EventRow) map[string]int64 {
 	if r.Router == nil {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (p *Plan) ContinueAfter(done int64) string {
 type storedPlan struct {
 	Repair        Repair
 	Verb, ToTopic string
-	Filter        relay.Filter
+	Filter        event.Filter
 	IDs           []string
 	Selection     AuditSelection
 	Scheduled     bool

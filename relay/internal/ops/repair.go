@@ -8,7 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -30,7 +31,7 @@ type RepairOptions struct {
 	Audit   Audit
 	ToTopic string // Retry sends the events there instead
 	// Router, if set, lets a plan name the topics that its events are for.
-	Router *relay.Router
+	Router *record.Router
 	// NeedsAge refuses a replay whose records cannot tell a pruned inbox how old their events are.
 	NeedsAge bool
 	// Progress, if set, is called after each batch of a Plan or a replay, and while a replay waits for a relay.
@@ -64,18 +65,18 @@ type Repair struct {
 	After      string `json:"after,omitempty"` // the row after which an unfinished replay continues
 
 	More    bool    `json:"-"` // more events match than the limit allows
-	Refused []error `json:"-"` // a *relay.SetupError for each event selected by id that cannot be changed
+	Refused []error `json:"-"` // a *event.SetupError for each event selected by id that cannot be changed
 }
 
 // Retry makes the matching FAILED, DEAD and abandoned events due now. An empty filter matches all of them.
 // Scheduled events must be selected by id or state.
-func Retry(ctx context.Context, store store.Outbox, filter relay.Filter, o RepairOptions) (Repair, error) {
+func Retry(ctx context.Context, store store.Outbox, filter event.Filter, o RepairOptions) (Repair, error) {
 	return newRepair(store, "retry", o).run(ctx, filter)
 }
 
 // Discard unblocks the keys of the matching DEAD events, which are then never sent. An empty filter matches all of
 // them. Abandoned and scheduled events must be selected by id or state.
-func Discard(ctx context.Context, store store.Outbox, filter relay.Filter, reason string, o RepairOptions) (Repair, error) {
+func Discard(ctx context.Context, store store.Outbox, filter event.Filter, reason string, o RepairOptions) (Repair, error) {
 	o.Audit.Reason = reason
 	return newRepair(store, "discard", o).run(ctx, filter)
 }
@@ -84,10 +85,10 @@ type repair struct {
 	RepairOptions
 	store            store.Outbox
 	verb, stateNames string
-	states           []relay.State // apart from abandoned rows
+	states           []event.State // apart from abandoned rows
 	resends          bool          // also applies to discarded events selected by id, and to any abandoned row
 	deletes          bool
-	apply            func(ctx context.Context, f relay.Filter, dryRun bool) (done, skipped int64, err error)
+	apply            func(ctx context.Context, f event.Filter, dryRun bool) (done, skipped int64, err error)
 
 	expectsAudit bool // warn if there is no audit table
 	selection    AuditSelection
@@ -97,20 +98,20 @@ func newRepair(store store.Outbox, verb string, o RepairOptions) *repair {
 	r := &repair{RepairOptions: o, store: store, verb: verb}
 	switch verb {
 	case "retry":
-		r.states, r.stateNames, r.resends = []relay.State{relay.StateFailed, relay.StateDead}, "FAILED and DEAD", true
+		r.states, r.stateNames, r.resends = []event.State{event.StateFailed, event.StateDead}, "FAILED and DEAD", true
 		r.apply, r.expectsAudit = store.Retry, o.Audit.Reason+o.ToTopic != ""
 		if o.ToTopic != "" {
-			r.apply = func(ctx context.Context, f relay.Filter, dryRun bool) (int64, int64, error) {
+			r.apply = func(ctx context.Context, f event.Filter, dryRun bool) (int64, int64, error) {
 				return r.sql().RetryTo(ctx, f, o.ToTopic, dryRun)
 			}
 		}
 	case "discard":
-		r.states, r.stateNames, r.deletes = []relay.State{relay.StateDead}, "DEAD", !store.KeepsDiscarded()
-		r.apply = func(ctx context.Context, f relay.Filter, dryRun bool) (int64, int64, error) {
+		r.states, r.stateNames, r.deletes = []event.State{event.StateDead}, "DEAD", !store.KeepsDiscarded()
+		r.apply = func(ctx context.Context, f event.Filter, dryRun bool) (int64, int64, error) {
 			return store.Discard(ctx, f, o.Audit.Reason, dryRun)
 		}
 	case "replay":
-		r.states, r.stateNames, r.expectsAudit = []relay.State{relay.StateSent}, "SENT", true
+		r.states, r.stateNames, r.expectsAudit = []event.State{event.StateSent}, "SENT", true
 	}
 	return r
 }
@@ -123,7 +124,7 @@ func (r *repair) warn(format string, args ...any) {
 	}
 }
 
-func (r *repair) run(ctx context.Context, filter relay.Filter) (Repair, error) {
+func (r *repair) run(ctx context.Context, filter event.Filter) (Repair, error) {
 	p, err := r.count(ctx, filter)
 	res := p.Repair
 	if err != nil || r.DryRun || res.Done == 0 {
@@ -153,7 +154,7 @@ func (r *repair) run(ctx context.Context, filter relay.Filter) (Repair, error) {
 }
 
 // count starts the plan of a retry or discard. The plan is never nil.
-func (r *repair) count(ctx context.Context, filter relay.Filter) (p *Plan, err error) {
+func (r *repair) count(ctx context.Context, filter event.Filter) (p *Plan, err error) {
 	if filter.Limit < 1 {
 		filter.Limit = DefaultLimit
 	}
@@ -172,7 +173,7 @@ func (r *repair) count(ctx context.Context, filter relay.Filter) (p *Plan, err e
 	}
 	p.Skipped, p.More = skipped, matched > int64(filter.Limit)
 	if matched == 0 {
-		if slices.Contains(filter.States, relay.StateScheduled) {
+		if slices.Contains(filter.States, event.StateScheduled) {
 			err = r.store.Can(ctx, store.Schedule)
 		}
 		return p, err
@@ -189,8 +190,8 @@ func (r *repair) checkTopic(ctx context.Context) error {
 	if r.ToTopic == "" {
 		return nil
 	}
-	if _, failure := new(relay.Router).Route(&relay.Event{Topic: r.ToTopic}); failure != nil {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "retry", Reason: failure.Text, Fix: "correct the topic's name"}
+	if _, failure := new(record.Router).Route(&event.Event{Topic: r.ToTopic}); failure != nil {
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "retry", Reason: failure.Text, Fix: "correct the topic's name"}
 	}
 	return r.store.Can(ctx, store.Redirect)
 }
@@ -247,29 +248,29 @@ func (r *repair) missed(p *Plan, done int64) error {
 	if r.verb != "discard" || done >= p.Done || !p.scheduled {
 		return nil
 	}
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "discard", Fix: "see their state with: postrider events list",
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "discard", Fix: "see their state with: postrider events list",
 		Reason: fmt.Sprintf("%d of the selected events came due or changed meanwhile, and may be published", p.Done-done)}
 }
 
 // eligibleStates narrows the filter's states to those that the repair applies to.
-func (r *repair) eligibleStates(filter relay.Filter) []relay.State {
-	states := slices.DeleteFunc(slices.Clone(r.states), func(s relay.State) bool {
+func (r *repair) eligibleStates(filter event.Filter) []event.State {
+	states := slices.DeleteFunc(slices.Clone(r.states), func(s event.State) bool {
 		return len(filter.States) > 0 && !slices.Contains(filter.States, s)
 	})
-	if slices.Contains(filter.States, relay.StateSending) || slices.Contains(filter.States, relay.StateAbandoned) ||
+	if slices.Contains(filter.States, event.StateSending) || slices.Contains(filter.States, event.StateAbandoned) ||
 		len(filter.States) == 0 && (r.resends || len(filter.EventIDs) > 0) {
-		states = append(states, relay.StateAbandoned)
+		states = append(states, event.StateAbandoned)
 	}
 	if r.verb != "replay" && r.ToTopic == "" {
 		states = append(states, sqlstore.NotDueStates(filter)...)
 	}
-	if r.resends && len(filter.EventIDs) > 0 && (len(filter.States) == 0 || slices.Contains(filter.States, relay.StateDiscarded)) {
-		states = append(states, relay.StateDiscarded)
+	if r.resends && len(filter.EventIDs) > 0 && (len(filter.States) == 0 || slices.Contains(filter.States, event.StateDiscarded)) {
+		states = append(states, event.StateDiscarded)
 	}
 	return states
 }
 
-func (r *repair) change(ctx context.Context, filter relay.Filter) (int64, error) {
+func (r *repair) change(ctx context.Context, filter event.Filter) (int64, error) {
 	done, _, err := r.apply(ctx, filter, false)
 	if err != nil {
 		err = fmt.Errorf("%s events: %w", r.verb, err)
@@ -277,7 +278,7 @@ func (r *repair) change(ctx context.Context, filter relay.Filter) (int64, error)
 	return done, err
 }
 
-func (r *repair) logDeletion(row *relay.EventRow) {
+func (r *repair) logDeletion(row *event.EventRow) {
 	key := "-"
 	if row.Key != nil {
 		key = *row.Key
@@ -287,12 +288,12 @@ func (r *repair) logDeletion(row *relay.EventRow) {
 }
 
 // refusals explains each event selected by id that the repair will not change.
-func (r *repair) refusals(ctx context.Context, filter relay.Filter) (refused []error, err error) {
+func (r *repair) refusals(ctx context.Context, filter event.Filter) (refused []error, err error) {
 	if len(filter.EventIDs) == 0 {
 		return nil, nil
 	}
 	filter.Limit = max(DefaultLimit, len(filter.EventIDs))
-	byID := relay.Filter{EventIDs: filter.EventIDs, Limit: filter.Limit}
+	byID := event.Filter{EventIDs: filter.EventIDs, Limit: filter.Limit}
 	rows, err := r.store.List(ctx, byID)
 	if err != nil {
 		return nil, err
@@ -301,22 +302,22 @@ func (r *repair) refusals(ctx context.Context, filter relay.Filter) (refused []e
 	if err != nil {
 		return nil, err
 	}
-	if byID.States = []relay.State{relay.StateAbandoned}; r.ToTopic == "" {
-		byID.States = append(byID.States, relay.StateScheduled, sqlstore.StateAhead)
+	if byID.States = []event.State{event.StateAbandoned}; r.ToTopic == "" {
+		byID.States = append(byID.States, event.StateScheduled, sqlstore.StateAhead)
 	}
 	eligible, err := r.store.List(ctx, byID)
 	if err != nil {
 		return nil, err
 	}
 	for _, id := range filter.EventIDs {
-		hasID := func(row relay.EventRow) bool { return row.ID == id }
+		hasID := func(row event.EventRow) bool { return row.ID == id }
 		switch i := slices.IndexFunc(rows, hasID); {
 		case i < 0:
 			refused = append(refused, eventNotFound(id))
 		case rows[i].Status == store.Unconfirmed:
 			refused = append(refused, eventSkipped(id, "it is not known whether the log position has passed it",
 				"check that a relay is running, and that this user can read the position: postrider source show"))
-		case !r.appliesTo(&rows[i]) && slices.Contains(r.states, relay.StateSent):
+		case !r.appliesTo(&rows[i]) && slices.Contains(r.states, event.StateSent):
 			refused = append(refused, eventSkipped(id, "it is "+StatusLabel(&rows[i]), "replay applies to SENT events; use retry for FAILED and DEAD ones"))
 		case !r.appliesTo(&rows[i]) && !slices.ContainsFunc(eligible, hasID):
 			refused = append(refused, eventSkipped(id, "it is "+StatusLabel(&rows[i]),
@@ -328,10 +329,10 @@ func (r *repair) refusals(ctx context.Context, filter relay.Filter) (refused []e
 	return refused, nil
 }
 
-func (r *repair) appliesTo(row *relay.EventRow) bool {
+func (r *repair) appliesTo(row *event.EventRow) bool {
 	return slices.Contains(r.states, row.State) && (r.resends || !row.Discarded)
 }
 
 func eventSkipped(id, why, fix string) error {
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "event " + id, Reason: "skipped because " + why, Fix: fix}
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "event " + id, Reason: "skipped because " + why, Fix: fix}
 }

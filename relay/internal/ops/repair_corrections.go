@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // checkCorrections warns if a parked event that is retried has another payload than its outbox row. The relay never
 // writes that row, and once the event is sent, nothing shows which of the two an operator has edited.
-func (r *repair) checkCorrections(ctx context.Context, first []relay.EventRow) {
+func (r *repair) checkCorrections(ctx context.Context, first []event.EventRow) {
 	const checked = 20
 	ctx, cancel := context.WithTimeout(ctx, TimeLimit(orderCheckTimeout))
 	defer cancel()

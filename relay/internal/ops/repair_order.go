@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -16,7 +16,7 @@ const orderCheckTimeout = 3 * time.Second
 
 // checkOrder warns if events will arrive after newer ones of their key, and returns how many of first will.
 // first are the oldest of the total events selected.
-func (r *repair) checkOrder(ctx context.Context, first []relay.EventRow, total int) int {
+func (r *repair) checkOrder(ctx context.Context, first []event.EventRow, total int) int {
 	limited, cancel := context.WithTimeout(ctx, TimeLimit(orderCheckTimeout))
 	defer cancel()
 	checked := len(first)
@@ -39,7 +39,7 @@ func (r *repair) checkOrder(ctx context.Context, first []relay.EventRow, total i
 }
 
 // isScheduled is for the events that a retry or a discard has selected.
-func isScheduled(e relay.EventRow) bool { return e.State == relay.StateNew }
+func isScheduled(e event.EventRow) bool { return e.State == event.StateNew }
 
 // awaitTurn returns once scheduled events that were sent early precede whatever is written next. A log reader caches which
 // keys are blocked, and a table that keeps whole seconds can round the due time up.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -29,7 +29,7 @@ type ReplayOptions struct {
 
 // Replay queues the matching SENT events for the relays to publish again, oldest first. A filter without a limit
 // selects all matches. If events remain, because of an error or the limit, Repair.After says where to continue.
-func Replay(ctx context.Context, store store.Outbox, filter relay.Filter, o ReplayOptions) (Repair, error) {
+func Replay(ctx context.Context, store store.Outbox, filter event.Filter, o ReplayOptions) (Repair, error) {
 	p, err := newRepair(store, "replay", o.RepairOptions).planReplay(ctx, filter)
 	if err != nil || o.DryRun || p.Done == 0 {
 		return p.Repair, err
@@ -43,10 +43,10 @@ func Replay(ctx context.Context, store store.Outbox, filter relay.Filter, o Repl
 }
 
 // planReplay never returns a nil plan.
-func (r *repair) planReplay(ctx context.Context, filter relay.Filter) (*Plan, error) {
+func (r *repair) planReplay(ctx context.Context, filter event.Filter) (*Plan, error) {
 	p := &Plan{Repair: Repair{DryRun: r.DryRun}, verb: r.verb, filter: filter}
-	if slices.ContainsFunc(filter.States, func(s relay.State) bool { return s != relay.StateSent }) {
-		return p, &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Reason: "only SENT events can be replayed", Fix: "use retry for FAILED and DEAD events"}
+	if slices.ContainsFunc(filter.States, func(s event.State) bool { return s != event.StateSent }) {
+		return p, &event.SetupError{Kind: event.SetupUsage, Thing: "replay", Reason: "only SENT events can be replayed", Fix: "use retry for FAILED and DEAD events"}
 	}
 	if err := r.store.Can(ctx, store.History); err != nil {
 		return p, err
@@ -68,28 +68,28 @@ func (r *repair) planReplay(ctx context.Context, filter relay.Filter) (*Plan, er
 var ErrNoAge = errors.New("a consumer whose inbox was pruned would apply these events again")
 
 // checkAge refuses rows whose replay would lack the header with their age.
-func (r *repair) checkAge(ctx context.Context, rows []relay.EventRow) error {
+func (r *repair) checkAge(ctx context.Context, rows []event.EventRow) error {
 	if !r.NeedsAge || len(rows) == 0 {
 		return nil
 	}
 	cause := "the table has no headers column, or record.headers.deny drops " + sqlstore.ReplayHeader
 	if err := r.store.Can(ctx, store.ReplayHeader); err == nil {
-		i := slices.IndexFunc(rows, func(row relay.EventRow) bool { return row.CreatedAt.IsZero() })
+		i := slices.IndexFunc(rows, func(row event.EventRow) bool { return row.CreatedAt.IsZero() })
 		if i < 0 {
 			return nil
 		}
 		cause = fmt.Sprintf("event %q has no created_at", rows[i].ID)
-	} else if relay.AsSetup(err) == nil {
+	} else if event.AsSetup(err) == nil {
 		return err
 	}
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Err: ErrNoAge,
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "replay", Err: ErrNoAge,
 		Reason: ErrNoAge.Error() + ", because their records cannot carry their age: " + cause,
 		Fix:    "if no inbox was pruned of these events, or applying them twice does no harm, pass --no-header"}
 }
 
 // selectSent returns the row ids to replay, in order, and the first rows. Selecting them all in advance keeps a
 // slow replay from chasing new events or losing old ones as the --since window moves.
-func (r *repair) selectSent(ctx context.Context, filter relay.Filter, p *Plan) (ids []string, first []relay.EventRow, err error) {
+func (r *repair) selectSent(ctx context.Context, filter event.Filter, p *Plan) (ids []string, first []event.EventRow, err error) {
 	res := &p.Repair
 	limit, page := cmp.Or(filter.Limit, math.MaxInt), filter
 	page.Limit = repairBatch
@@ -106,7 +106,7 @@ func (r *repair) selectSent(ctx context.Context, filter relay.Filter, p *Plan) (
 			return nil, nil, fmt.Errorf("look up events: %w", err)
 		}
 		for _, refusal := range refused {
-			if relay.AsSetup(refusal).Kind == relay.SetupConflict {
+			if event.AsSetup(refusal).Kind == event.SetupConflict {
 				res.Skipped++
 			}
 		}
@@ -137,11 +137,11 @@ func (r *repair) selectSent(ctx context.Context, filter relay.Filter, p *Plan) (
 		if ids, err = r.store.Sorted(ctx, ids); err != nil {
 			return nil, nil, fmt.Errorf("sort events: %w", err)
 		}
-		rank := make(map[relay.RowID]int, len(ids))
+		rank := make(map[event.RowID]int, len(ids))
 		for i, id := range ids {
-			rank[relay.RowID(id)] = i
+			rank[event.RowID(id)] = i
 		}
-		slices.SortFunc(first, func(a, b relay.EventRow) int { return rank[a.Row] - rank[b.Row] })
+		slices.SortFunc(first, func(a, b event.EventRow) int { return rank[a.Row] - rank[b.Row] })
 	}
 	first = first[:min(len(first), repairBatch, limit)]
 	res.More = len(ids) > limit
@@ -192,7 +192,7 @@ func (o *ReplayOptions) awaitRoom(ctx context.Context, table *sqlstore.Admin, ro
 		case n+rows <= replayBacklog:
 			return nil
 		case time.Now().After(deadline):
-			return &relay.SetupError{Kind: relay.SetupConflict, Thing: "replay",
+			return &event.SetupError{Kind: event.SetupConflict, Thing: "replay",
 				Reason: fmt.Sprintf("stopped after waiting %s: at least %d events are still queued, failed or dead", wait, n),
 				Fix:    "check that a relay is running and can reach Kafka: postrider status\nretry or discard dead events"}
 		}

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/credential"
@@ -89,7 +89,7 @@ func (r *Revealed) truncate(s string, limit int) string {
 }
 
 // RevealEvent returns a row's masked contents, once the access has been audited.
-func RevealEvent(ctx context.Context, cfg *config.Config, store store.Outbox, audit Audit, row *relay.EventRow) (*Revealed, error) {
+func RevealEvent(ctx context.Context, cfg *config.Config, store store.Outbox, audit Audit, row *event.EventRow) (*Revealed, error) {
 	id, err := AuditReveal(ctx, store, audit, AuditSelection{Filters: map[string]string{}, EventIDs: []string{row.ID}})
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func RevealEvent(ctx context.Context, cfg *config.Config, store store.Outbox, au
 }
 
 // MaskedContents is RevealEvent without the audit entry, which only postrider dev may omit.
-func MaskedContents(cfg *config.Config, row *relay.EventRow) *Revealed {
+func MaskedContents(cfg *config.Config, row *event.EventRow) *Revealed {
 	r := NewRevealed(MaskPayload(cfg, &row.Event))
 	if row.Malformed != nil {
 		r.Malformed = row.Malformed.Error()
@@ -123,8 +123,8 @@ func AuditReveal(ctx context.Context, store store.Outbox, audit Audit, what Audi
 	if err = table.Insert(ctx, &entry); err == nil {
 		err = table.Update(ctx, entry.ID, 1, "completed")
 	}
-	if setup := relay.AsSetup(err); setup != nil {
-		return "", &relay.SetupError{Kind: relay.SetupConflict, Thing: "payload", Fix: setup.Fix, Err: ErrNotAudited,
+	if setup := event.AsSetup(err); setup != nil {
+		return "", &event.SetupError{Kind: event.SetupConflict, Thing: "payload", Fix: setup.Fix, Err: ErrNotAudited,
 			Reason: "not shown, because the access cannot be audited: " + setup.Thing + ": " + setup.Reason}
 	}
 	return entry.ID, err

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
@@ -23,13 +23,13 @@ const statusBound = 10_000
 // Status describes an outbox. Its JSON form is public.
 type Status struct {
 	Outbox struct {
-		New              relay.Count `json:"new"`
-		Scheduled        relay.Count `json:"scheduled"`
-		Sending          relay.Count `json:"sending"`
-		Failed           relay.Count `json:"failed"`
-		Dead             relay.Count `json:"dead"`
-		UnknownStatus    relay.Count `json:"unknown_status"`
-		BlockedKeys      relay.Count `json:"blocked_keys"`
+		New              event.Count `json:"new"`
+		Scheduled        event.Count `json:"scheduled"`
+		Sending          event.Count `json:"sending"`
+		Failed           event.Count `json:"failed"`
+		Dead             event.Count `json:"dead"`
+		UnknownStatus    event.Count `json:"unknown_status"`
+		BlockedKeys      event.Count `json:"blocked_keys"`
 		OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
 	} `json:"outbox"`
 	Stalled      *string            `json:"stalled"` // what waits and why, or null
@@ -55,7 +55,7 @@ func ReadStatus(ctx context.Context, cfg *store.Target, outbox store.Outbox) (St
 	s.Outbox.Scheduled, s.Outbox.BlockedKeys, s.Outbox.OldestPendingAge = n.Scheduled, n.BlockedKeys, n.OldestPendingAge.Seconds()
 	s.Outbox.UnknownStatus, s.Warning = outbox.CountUnknown(ctx)
 	s.addPosition(ctx, &cfg.Config, outbox)
-	if cfg.Relay.Claim != relay.ClaimLanes {
+	if cfg.Relay.Claim != event.ClaimLanes {
 		return s, nil
 	}
 	if lanes, err := DescribeLanes(ctx, cfg); err != nil {

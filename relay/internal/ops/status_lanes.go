@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -18,7 +18,7 @@ import (
 type Lane struct {
 	control.LaneStatus
 	// Waiting counts the lane's share of the oldest unsent events. It is nil if the query fails or times out.
-	Waiting          *relay.Count `json:"waiting,omitempty"`
+	Waiting          *event.Count `json:"waiting,omitempty"`
 	OldestWaitingAge float64      `json:"oldest_waiting_age_seconds"`
 }
 
@@ -57,10 +57,10 @@ const (
 
 // AddLaneLag sets each lane's backlog and its age. It reads from the low watermark to avoid scanning sent rows.
 // counts are those of the whole table.
-func AddLaneLag(ctx context.Context, queue store.Queue, lanes []Lane, counts relay.Counts) {
+func AddLaneLag(ctx context.Context, queue store.Queue, lanes []Lane, counts event.Counts) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
-	filter := relay.Filter{States: []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed}, After: before(lanes), Limit: lagBound}
+	filter := event.Filter{States: []event.State{event.StateNew, event.StateSending, event.StateFailed}, After: before(lanes), Limit: lagBound}
 	if counts.Scheduled.Value > 0 {
 		filter.States[0] = sqlstore.StateDue
 	}
@@ -76,10 +76,10 @@ func AddLaneLag(ctx context.Context, queue store.Queue, lanes []Lane, counts rel
 		return
 	}
 	complete := len(rows) < lagBound
-	rows = slices.DeleteFunc(rows, func(r relay.EventRow) bool { return Scheduled(&r) })
+	rows = slices.DeleteFunc(rows, func(r event.EventRow) bool { return Scheduled(&r) })
 	var first time.Time
 	for i := range rows {
-		if r := &rows[i]; r.State == relay.StateNew && !r.CreatedAt.IsZero() && r.NextRetryAt.After(r.CreatedAt) {
+		if r := &rows[i]; r.State == event.StateNew && !r.CreatedAt.IsZero() && r.NextRetryAt.After(r.CreatedAt) {
 			r.CreatedAt = r.NextRetryAt // its age starts when it is due
 		}
 		if at := rows[i].CreatedAt; !at.IsZero() && (first.IsZero() || at.Before(first)) {
@@ -87,14 +87,14 @@ func AddLaneLag(ctx context.Context, queue store.Queue, lanes []Lane, counts rel
 		}
 	}
 	for i := range lanes {
-		lanes[i].Waiting = &relay.Count{Exact: complete}
+		lanes[i].Waiting = &event.Count{Exact: complete}
 	}
 	for i := range rows {
 		key := string(rows[i].Row)
 		if rows[i].Key != nil {
 			key = *rows[i].Key
 		}
-		l := &lanes[relay.LaneOf(key, int32(len(lanes)))]
+		l := &lanes[event.LaneOf(key, int32(len(lanes)))]
 		l.Waiting.Value++
 		if at := rows[i].CreatedAt; !at.IsZero() {
 			l.OldestWaitingAge = max(l.OldestWaitingAge, (counts.OldestPendingAge - at.Sub(first)).Seconds())
@@ -103,8 +103,8 @@ func AddLaneLag(ctx context.Context, queue store.Queue, lanes []Lane, counts rel
 }
 
 // before returns the row just below the lowest watermark, or "" if a lane has none. Events of blocked keys can
-// lie below it (see relay.LaneStore's Low).
-func before(lanes []Lane) relay.RowID {
+// lie below it (see event.LaneStore's Low).
+func before(lanes []Lane) event.RowID {
 	lowest := int64(0)
 	for i := range lanes {
 		digits, _, _ := strings.Cut(lanes[i].Low, ",")
@@ -116,5 +116,5 @@ func before(lanes []Lane) relay.RowID {
 			lowest = low
 		}
 	}
-	return relay.RowID(strconv.FormatInt(lowest-1, 10))
+	return event.RowID(strconv.FormatInt(lowest-1, 10))
 }

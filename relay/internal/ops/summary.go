@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -25,9 +25,9 @@ type Summary struct {
 	Name             string      `json:"name"`
 	Health           string      `json:"health"`
 	Reason           *string     `json:"reason"`
-	Waiting          relay.Count `json:"waiting"`
-	Failed           relay.Count `json:"failed"`
-	Dead             relay.Count `json:"dead"`
+	Waiting          event.Count `json:"waiting"`
+	Failed           event.Count `json:"failed"`
+	Dead             event.Count `json:"dead"`
 	OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
 	StatesToRepair   []string    `json:"-"` // of the rows that make it unhealthy
 	PublicReason     *string     `json:"-"` // It explains, to anyone, a problem that the counts do not show.
@@ -43,7 +43,7 @@ type Symptoms struct {
 
 // DatedAhead reports whether an event will block its key for over a minute because of its date. Such events have no age
 // yet, so nothing else shows that they are held up.
-func DatedAhead(ctx context.Context, queue store.Queue, blockedKeys relay.Count) (bool, error) {
+func DatedAhead(ctx context.Context, queue store.Queue, blockedKeys event.Count) (bool, error) {
 	if blockedKeys.Value == 0 {
 		return false, nil
 	}
@@ -51,16 +51,16 @@ func DatedAhead(ctx context.Context, queue store.Queue, blockedKeys relay.Count)
 }
 
 // Summarize rates an outbox.
-func Summarize(name string, n relay.Counts, s Symptoms) Summary {
+func Summarize(name string, n event.Counts, s Symptoms) Summary {
 	var states, reasons []string
 	for _, kind := range []struct {
-		state  relay.State
+		state  event.State
 		rows   int64
 		reason string
 	}{
-		{relay.StateDead, n.Dead.Value, "dead events need an operator"},
-		{relay.StateFailed, n.Failed.Value, "failed events wait for a retry"},
-		{relay.StateUnknown, s.UnknownRows, "rows with an unknown status are never sent"},
+		{event.StateDead, n.Dead.Value, "dead events need an operator"},
+		{event.StateFailed, n.Failed.Value, "failed events wait for a retry"},
+		{event.StateUnknown, s.UnknownRows, "rows with an unknown status are never sent"},
 	} {
 		if kind.rows > 0 {
 			states, reasons = append(states, string(kind.state)), append(reasons, kind.reason)
@@ -93,7 +93,7 @@ func WorstFirst(a, b Summary) int {
 }
 
 // CountText formats a count, with a plus sign if counting stopped at its bound.
-func CountText(c relay.Count) string {
+func CountText(c event.Count) string {
 	if c.Exact {
 		return fmt.Sprint(c.Value)
 	}

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/record"
 )
 
 var templateVariable = regexp.MustCompile(`\\\$\\\{\w+\\\}`) // after regexp.QuoteMeta
 
 // TopicPattern matches the topics of a route. Only a static topic can be matched under its new name.
-func TopicPattern(router relay.Router, route relay.Route) (pattern *regexp.Regexp, static bool) {
+func TopicPattern(router record.Router, route record.Route) (pattern *regexp.Regexp, static bool) {
 	if route.Topic.Empty() {
 		route.Topic = router.Default
 	}
@@ -21,9 +21,9 @@ func TopicPattern(router relay.Router, route relay.Route) (pattern *regexp.Regex
 }
 
 // FitsTemplate returns a test of whether a route could send events to a topic, which may be another outbox's all the same.
-func FitsTemplate(router relay.Router) func(topic string) bool {
+func FitsTemplate(router record.Router) func(topic string) bool {
 	var patterns []*regexp.Regexp
-	for _, route := range append(slices.Clip(router.Routes), relay.Route{}) {
+	for _, route := range append(slices.Clip(router.Routes), record.Route{}) {
 		if pattern, static := TopicPattern(router, route); static || router.Rename == nil {
 			patterns = append(patterns, pattern)
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -24,25 +24,25 @@ type Waiting struct {
 }
 
 // WhyWaiting returns nil for an event that was sent.
-func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row *relay.EventRow) (*Waiting, error) {
+func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row *event.EventRow) (*Waiting, error) {
 	switch {
-	case row.State == relay.StateSent:
+	case row.State == event.StateSent:
 		return nil, nil
 	case row.Discarded:
 		return &Waiting{Reason: "discarded", Message: "discarded by an operator; it will not be sent"}, nil
-	case row.State == relay.StateDead:
+	case row.State == event.StateDead:
 		const dead = "dead; fix the cause and run postrider events retry EVENT_ID, or postrider events discard EVENT_ID --reason TEXT"
 		return &Waiting{Reason: "dead", Message: advice.Invocation{EventID: row.ID}.Complete(dead)}, nil
 	case row.Status == unconfirmed:
 		return &Waiting{Reason: "unconfirmed", Message: "it is not known whether the log position has passed this row; see postrider source show"}, nil
-	case row.State == relay.StateUnknown:
+	case row.State == event.StateUnknown:
 		return &Waiting{Reason: "unknown_status", Message: "its status is not in outbox.states, so no relay reads it"}, nil
 	}
 	older, err := blockingEvent(ctx, cfg, store, row)
 	switch {
 	case err != nil:
 		return nil, err
-	case row.State == relay.StateSending && (older == nil || older.State == relay.StateSending): // claims come in batches
+	case row.State == event.StateSending && (older == nil || older.State == event.StateSending): // claims come in batches
 		return describeClaim(ctx, cfg, store, row)
 	case older != nil && older.BlocksKey:
 		return &Waiting{Reason: "blocked", BlockedBy: new(EventOf(older)),
@@ -62,8 +62,8 @@ func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row
 }
 
 // describeClaim asks the database, whose clock decides when a claim expires.
-func describeClaim(ctx context.Context, cfg *config.Config, store store.Outbox, row *relay.EventRow) (*Waiting, error) {
-	expired, err := store.List(ctx, relay.Filter{EventIDs: []string{row.ID}, States: []relay.State{relay.StateAbandoned}, Limit: 1})
+func describeClaim(ctx context.Context, cfg *config.Config, store store.Outbox, row *event.EventRow) (*Waiting, error) {
+	expired, err := store.List(ctx, event.Filter{EventIDs: []string{row.ID}, States: []event.State{event.StateAbandoned}, Limit: 1})
 	if err != nil {
 		return nil, err
 	}
@@ -74,18 +74,18 @@ func describeClaim(ctx context.Context, cfg *config.Config, store store.Outbox, 
 		"its claim has expired after %s, and it is waiting for a relay to reclaim it; if this lasts, see postrider status and the relay's log", cfg.Relay.ClaimTimeout)}, nil
 }
 
-func blockingEvent(ctx context.Context, cfg *config.Config, store store.Outbox, row *relay.EventRow) (*relay.EventRow, error) {
+func blockingEvent(ctx context.Context, cfg *config.Config, store store.Outbox, row *event.EventRow) (*event.EventRow, error) {
 	if row.Key == nil || *row.Key == "" {
 		return nil, nil
 	}
-	blocking := []relay.State{relay.StateFailed, relay.StateSending}
+	blocking := []event.State{event.StateFailed, event.StateSending}
 	if !cfg.Table().Own && cfg.Outbox.Columns.NextRetryAt != "" {
 		blocking = append(blocking, sqlstore.StateAhead)
 	}
-	if cfg.Relay.Retry.OnDead != relay.OnDeadSkip {
-		blocking = append(blocking, relay.StateDead)
+	if cfg.Relay.Retry.OnDead != event.OnDeadSkip {
+		blocking = append(blocking, event.StateDead)
 	}
-	first, err := store.List(ctx, relay.Filter{Key: *row.Key, States: blocking, Limit: 1})
+	first, err := store.List(ctx, event.Filter{Key: *row.Key, States: blocking, Limit: 1})
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
@@ -96,8 +96,8 @@ func blockingEvent(ctx context.Context, cfg *config.Config, store store.Outbox, 
 }
 
 // WaitingBehind returns the first few events that a failed, dead or future one holds back.
-func WaitingBehind(ctx context.Context, cfg *config.Config, store store.Outbox, row *relay.EventRow) (events []Event, err error) {
-	blocks := row.BlocksKey || row.State == relay.StateFailed || row.State == relay.StateDead && !row.Discarded && cfg.Relay.Retry.OnDead != relay.OnDeadSkip
+func WaitingBehind(ctx context.Context, cfg *config.Config, store store.Outbox, row *event.EventRow) (events []Event, err error) {
+	blocks := row.BlocksKey || row.State == event.StateFailed || row.State == event.StateDead && !row.Discarded && cfg.Relay.Retry.OnDead != event.OnDeadSkip
 	if !blocks || row.Key == nil || *row.Key == "" {
 		return nil, nil
 	}

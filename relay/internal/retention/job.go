@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
@@ -104,7 +104,7 @@ func CascadeGuard(ctx context.Context, cfg *config.Config, table Table, log *slo
 	}
 	return func(ctx context.Context) error {
 		for task.Sleep(ctx, cascadeInterval) {
-			if err := table.SQL().CheckCascade(ctx); relay.AsSetup(err) != nil {
+			if err := table.SQL().CheckCascade(ctx); event.AsSetup(err) != nil {
 				return err
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -23,7 +23,7 @@ const (
 func WithLock(ctx context.Context, table Table, f func(context.Context) error) error {
 	lock, err := table.LockRetention(ctx)
 	switch {
-	case relay.AsSetup(err) != nil:
+	case event.AsSetup(err) != nil:
 		return err
 	case err != nil:
 		return fmt.Errorf("take the retention lock: %w", err)

@@ -1,7 +1,7 @@
 // Package share lets the outboxes of one process use the same connections and memory. The process puts a Set into
 // the context with which it opens and runs them. Without a Set, every resource is private.
 //
-// It cannot be an argument, because it has to pass through released signatures such as relay.Relay.Run and each
+// It cannot be an argument, because it has to pass through released signatures such as engine.Relay.Run and each
 // database's TableAccess.
 package share
 

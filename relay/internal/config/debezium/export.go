@@ -11,7 +11,8 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -31,7 +32,7 @@ type exporter struct {
 // Export returns a connector for the configured table, without secrets, and notes on how it differs from the relay.
 func Export(c *config.Config) (Connector, []string, error) {
 	if len(c.Protect.Rules) > 0 {
-		return Connector{}, nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "protect.rules",
+		return Connector{}, nil, &event.SetupError{Kind: event.SetupUsage, Thing: "protect.rules",
 			Reason: "Debezium would publish these fields in clear", Fix: "apply the rules in the writer and remove them here, or keep using the relay"}
 	}
 	x := &exporter{Config: c, settings: map[string]string{
@@ -57,13 +58,13 @@ func Export(c *config.Config) (Connector, []string, error) {
 	x.noteIf(columns.Headers != "", "a row's headers are not published")
 	x.noteIf(c.Outbox.EventIDPrefix != "", "outbox.event_id_prefix is not translated; event ids lose their prefix")
 	x.noteIf(len(c.Routes) > 0, "routes are not translated; every event goes to the default topic")
-	x.noteIf(c.Record.Envelope != relay.EnvelopeNone, "record.envelope is not translated; the value is the payload")
+	x.noteIf(c.Record.Envelope != record.EnvelopeNone, "record.envelope is not translated; the value is the payload")
 	x.noteIf(strings.HasPrefix(c.Record.Profile, "cloudevents"), "record.profile is not translated; records are not CloudEvents")
 	x.noteIf(c.Catalog.Dir != "", "catalog.dir is not translated; invalid events are published")
 	x.noteIf(c.Encoder().Convert != nil || len(c.Record.RenameTopics) > 0, "record formats, placements other than headers and record.rename_topics are not translated")
 	x.noteIf(c.Record.Partitioner != "" && c.Record.Partitioner != "murmur2", "record.partitioner is not translated; the connector uses murmur2, which moves keys to other partitions")
 	x.noteIf(c.Record.JSON == "compact", "record.json is not translated")
-	x.noteIf(c.Record.Profile != relay.ProfileDebezium, "records gain an id header and have no content-type header")
+	x.noteIf(c.Record.Profile != record.ProfileDebezium, "records gain an id header and have no content-type header")
 	return Connector{Name: c.Outbox.Name, Config: x.settings}, x.notes, nil
 }
 
@@ -86,7 +87,7 @@ func (x *exporter) checkMapping() error {
 	if keys == nil {
 		return nil
 	}
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: strings.Join(keys, ", "),
+	return &event.SetupError{Kind: event.SetupUsage, Thing: strings.Join(keys, ", "),
 		Reason: "Debezium's event router reads only whole columns, of every row", Fix: "map plain columns and remove any row filter"}
 }
 
@@ -186,7 +187,7 @@ func (x *exporter) router() error {
 		s[routerPrefix+"route.tombstone.on.empty.payload"] = "true"
 	}
 	var headers []config.Header
-	if x.Record.Profile != relay.ProfileDebezium {
+	if x.Record.Profile != record.ProfileDebezium {
 		for _, name := range []string{"event_id", "event_type", "aggregate_type", "aggregate_id"} {
 			headers = append(headers, config.Header{Name: name, Value: "${" + name + "}"})
 		}

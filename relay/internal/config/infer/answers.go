@@ -6,7 +6,7 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Answers are the user's decisions that no configuration key can express.
@@ -41,7 +41,7 @@ func (in *inference) ask(reason string, remedies ...string) {
 	for i := range remedies {
 		remedies[i] = oneLine(remedies[i])
 	}
-	in.questions = append(in.questions, &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + in.Table, Reason: oneLine(reason), Fix: strings.Join(remedies, "\n")})
+	in.questions = append(in.questions, &event.SetupError{Kind: event.SetupUsage, Thing: "table " + in.Table, Reason: oneLine(reason), Fix: strings.Join(remedies, "\n")})
 }
 
 // askFirst is ask for a decision on which rows are pending. Advice about those rows has to wait for the answer.

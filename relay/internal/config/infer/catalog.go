@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // catalog holds a database's catalog queries. All but tables and now take the schema and the table.
@@ -150,7 +150,7 @@ func (t *table) locate(ctx context.Context, name string) (spelled string) {
 			fix = "did you mean " + near + "?"
 		}
 		if t.err == nil {
-			t.err = &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + name, Reason: "does not exist", Fix: fix}
+			t.err = &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + name, Reason: "does not exist", Fix: fix}
 		}
 		return ""
 	}

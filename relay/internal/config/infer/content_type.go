@@ -11,7 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -21,29 +22,29 @@ const (
 )
 
 // contentType keeps records from claiming to be JSON when the payloads are something else.
-func (in *inference) contentType(cfg *config.Loaded, m *mapping.Mapping, events []relay.Event) {
+func (in *inference) contentType(cfg *config.Loaded, m *mapping.Mapping, events []event.Event) {
 	const key = "record.content_type"
 	if in.has(key) || !labelsPayload(cfg.Record) {
 		return
 	}
 	c := in.column(m.Columns.Payload)
 	// A payload that could not be computed is replaced by its whole column, which says nothing about it.
-	events = filter(events, func(e relay.Event) bool {
+	events = filter(events, func(e event.Event) bool {
 		return len(bytes.TrimSpace(e.Payload)) > 0 && (c != nil || e.Malformed == nil)
 	})
 	// The setting applies to the rows that name no type. If all do, they are still the best guide to one that will not.
-	unnamed := filter(events, func(e relay.Event) bool {
-		return !slices.ContainsFunc(e.Headers, func(h relay.Header) bool { return strings.EqualFold(h.Name, "content-type") })
+	unnamed := filter(events, func(e event.Event) bool {
+		return !slices.ContainsFunc(e.Headers, func(h event.Header) bool { return strings.EqualFold(h.Name, "content-type") })
 	})
 	if unnamed != nil {
 		events = unnamed
 	}
-	types := distinct(mapEach(events, func(e relay.Event) string { return mediaType(e.Payload) }))
+	types := distinct(mapEach(events, func(e event.Event) string { return mediaType(e.Payload) }))
 	value, evidence := bytesType, "the sampled payloads are not JSON"
 	switch {
 	case len(types) > 1:
 		evidence = "the sampled payloads are not all JSON"
-	case len(types) == 1 && types[0] != relay.DefaultContentType:
+	case len(types) == 1 && types[0] != record.DefaultContentType:
 		value = types[0]
 	case len(types) == 1 || c == nil || m.Table.Own:
 		return
@@ -63,7 +64,7 @@ func (in *inference) contentType(cfg *config.Loaded, m *mapping.Mapping, events 
 // labelsPayload reports whether records have a content type, and it describes the payload as it is stored.
 func labelsPayload(r config.Record) bool {
 	stored := r.Value.Format == "raw" || r.Value.Format == "string" || r.Value.Bytes == "keep"
-	return stored && r.Envelope == relay.EnvelopeNone && r.Profile != relay.ProfileDebezium
+	return stored && r.Envelope == record.EnvelopeNone && r.Profile != record.ProfileDebezium
 }
 
 // mediaType does not try to tell Avro from Protobuf, whose bytes look alike without a schema.
@@ -72,7 +73,7 @@ func mediaType(payload []byte) string {
 	unprintable := func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }
 	switch {
 	case json.Valid(payload), cut && startsJSON(payload):
-		return relay.DefaultContentType
+		return record.DefaultContentType
 	// Protobuf's first field is often a string, whose tag is a line feed.
 	case !utf8.Valid(payload), bytes.ContainsFunc(payload, unprintable), payload[0] == '\n':
 		return bytesType

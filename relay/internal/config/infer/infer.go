@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -51,12 +51,12 @@ type inference struct {
 	questions []error
 	undecided bool // a question is open on which rows are pending
 
-	presetColumns relay.Columns
+	presetColumns event.Columns
 	offerMargin   bool // see marginOffer
 }
 
 // FromTable inspects the named table. Keys that the user set in given are kept, not inferred. If the table is
-// ambiguous, the error joins one *relay.SetupError for each decision that the user must make.
+// ambiguous, the error joins one *event.SetupError for each decision that the user must make.
 func FromTable(ctx context.Context, db *sql.DB, dialect outbox.Dialect, name string, given *config.Loaded, answers Answers) (*Result, error) {
 	t, spelled := inspect(ctx, db, dialect, name)
 	in := &inference{table: t, Result: Result{Table: spelled, Warnings: []string{}},
@@ -67,7 +67,7 @@ func FromTable(ctx context.Context, db *sql.DB, dialect outbox.Dialect, name str
 		err = in.run(ctx, given)
 	}
 	switch {
-	case relay.AsSetup(t.err) != nil:
+	case event.AsSetup(t.err) != nil:
 		return nil, t.err
 	case t.err != nil:
 		return nil, fmt.Errorf("inspect table %s: %w", name, t.err)

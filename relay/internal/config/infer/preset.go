@@ -7,7 +7,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -46,7 +46,7 @@ func (in *inference) preset(ctx context.Context) bool {
 // agrees rejects a table that shares a preset's column names but works differently.
 func (in *inference) agrees(ctx context.Context, name string, catalog mapping.Catalog) bool {
 	p := mapping.Presets[name]
-	m, err := mapping.Resolve(relay.Table{Columns: p.Columns}, catalog)
+	m, err := mapping.Resolve(event.Table{Columns: p.Columns}, catalog)
 	if err != nil {
 		return false
 	}

@@ -10,7 +10,8 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -47,8 +48,8 @@ func (in *inference) record(id []*column) {
 }
 
 // events returns the event that the relay would read from each sampled row.
-func (t *table) events(m *mapping.Mapping) []relay.Event {
-	events, columns := make([]relay.Event, len(t.rows)), names(t.columns)
+func (t *table) events(m *mapping.Mapping) []event.Event {
+	events, columns := make([]event.Event, len(t.rows)), names(t.columns)
 	for i, row := range t.rows {
 		m.Fill(&events[i], mapEach(m.Inputs, func(name string) []byte {
 			if cell := row[indexName(columns, name)]; cell != "" {
@@ -194,7 +195,7 @@ func (in *inference) defaultTopic(cfg *config.Loaded, m *mapping.Mapping) {
 	switch {
 	case in.has("topic") && named:
 		in.warn("topic applies only to rows that name none; to ignore the rows' topics, set outbox.columns.topic: \"-\"")
-	case named, in.has("topic"), cfg.Topic != relay.DefaultTopic:
+	case named, in.has("topic"), cfg.Topic != record.DefaultTopic:
 	case m.Has(mapping.AggregateType):
 		in.set("topic", cfg.Topic, "the default for rows that name no topic")
 		in.warn("events that name no topic go to %s; set topic if consumers read another", cfg.Topic)

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -19,7 +19,7 @@ func namesRecordKey(c *column) bool {
 
 // checkKey asks if another column would give the sampled rows other keys. The wrong one makes compaction merge
 // entities, and tombstones miss them.
-func (in *inference) checkKey(m *mapping.Mapping, events []relay.Event) {
+func (in *inference) checkKey(m *mapping.Mapping, events []event.Event) {
 	if !m.Has(mapping.MessageKey) && !m.Has(mapping.AggregateID) {
 		return
 	}
@@ -69,7 +69,7 @@ func (in *inference) rivalKeys(m *mapping.Mapping, chosen *column) []*column {
 }
 
 // differsFromKeys reports whether a sampled row has a value in c that is not its event's key.
-func (t *table) differsFromKeys(c *column, events []relay.Event) bool {
+func (t *table) differsFromKeys(c *column, events []event.Event) bool {
 	at := slices.Index(t.columns, c)
 	for i, row := range t.rows {
 		if key := events[i].Key; row[at] != "" && (key == nil || *key != row[at]) {

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const maxTokenFile = 64 << 10
@@ -45,7 +45,7 @@ func openTokenFiles(auth config.Auth) ([]*tokenFile, error) {
 			continue
 		}
 		if err := f.load(f.read()); err != nil {
-			return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: f.key(), Reason: err.Error(),
+			return nil, &event.SetupError{Kind: event.SetupUsage, Thing: f.key(), Reason: err.Error(),
 				Fix: "name a file with one token per line, and delete lines without one\nadd a token with: openssl rand -hex 32 >> FILE"}
 		}
 		files = append(files, f)

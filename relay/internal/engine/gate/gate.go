@@ -32,7 +32,7 @@ import (
 	"time"
 )
 
-// State is the status of a row. The values must stay those of relay.State, which is converted to it.
+// State is the status of a row. The values must stay those of event.State, which is converted to it.
 type State string
 
 // The states of a row.

@@ -1,6 +1,6 @@
 package preflight
 
-import "github.com/postrider/postrider/relay/internal/engine"
+import "github.com/postrider/postrider/relay/internal/event"
 
 // The ids under which doctor reports refusals.
 const (
@@ -15,7 +15,7 @@ type Refusal struct {
 	ID string
 	// Always is false if only a first start is refused, because the answer would change nothing for an outbox that already runs.
 	Always bool
-	Err    *relay.SetupError
+	Err    *event.SetupError
 }
 
 // Refuse joins the refusals that apply to a start, and returns nil if none does.

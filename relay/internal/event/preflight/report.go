@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/internal/diagnosis"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -116,11 +116,11 @@ func (r *Report) Skip(reason string, ids ...string) {
 	}
 }
 
-// Record files a *relay.SetupError as a finding and any other error as a check that could not run.
+// Record files a *event.SetupError as a finding and any other error as a check that could not run.
 // It reports whether the check passed.
 func (r *Report) Record(id string, err error) bool {
-	if setup := relay.AsSetup(err); setup != nil {
-		r.Unreachable = r.Unreachable || setup.Kind == relay.SetupUnreachable
+	if setup := event.AsSetup(err); setup != nil {
+		r.Unreachable = r.Unreachable || setup.Kind == event.SetupUnreachable
 		r.Add(id, setup.Thing+": "+setup.Reason, setup.Fix)
 	} else if err != nil {
 		r.Failed = true

@@ -3,7 +3,7 @@ package preflight
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Check is one step of opening a store.
@@ -45,9 +45,9 @@ func Run(ctx context.Context, checks []Check) (failure error) {
 
 // Join merges setup errors into one, of the first one's kind. Any other error takes precedence, since it may pass.
 func Join(problems ...error) error {
-	var joined *relay.SetupError
+	var joined *event.SetupError
 	for _, err := range problems {
-		switch next := relay.AsSetup(err); {
+		switch next := event.AsSetup(err); {
 		case err == nil:
 		case next == nil:
 			return err

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -119,7 +119,7 @@ func (g *Guard) decideStart(ctx context.Context) (d lineage.Decision, err error)
 		return d, err
 	}
 	if g.topic.Flows == 0 { // At-least-once delivery saves no progress, and repeats the rows that a crash leaves unmarked.
-		stored.Listed = func(ctx context.Context, row relay.RowID) (bool, error) {
+		stored.Listed = func(ctx context.Context, row event.RowID) (bool, error) {
 			_, err := g.listed(ctx, row) // A newer release's progress must still stop this relay.
 			return true, err
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
@@ -60,9 +60,9 @@ func bindingOf(o control.Offset) lineage.Binding {
 }
 
 // listed implements lineage.Stored.Listed.
-func (g *Guard) listed(ctx context.Context, row relay.RowID) (bool, error) {
+func (g *Guard) listed(ctx context.Context, row event.RowID) (bool, error) {
 	state, _, err := g.topic.ReadState(ctx, false)
-	return slices.ContainsFunc(append(state.Sent, state.Old...), func(s relay.SentRow) bool { return s.Row == row }), err
+	return slices.ContainsFunc(append(state.Sent, state.Old...), func(s event.SentRow) bool { return s.Row == row }), err
 }
 
 // loadRecord needs no access to the group. A missing or damaged record leaves the name free.

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
@@ -57,7 +57,7 @@ func (n *NoLanes) decide(ctx context.Context, record lineage.Binding) (lineage.D
 func (n *NoLanes) Admit(ctx context.Context) error {
 	g, first := n.guard, !n.unchecked
 	record, err := n.awaitRecord(ctx)
-	if n.unchecked = err != nil && relay.AsSetup(err) == nil; err != nil {
+	if n.unchecked = err != nil && event.AsSetup(err) == nil; err != nil {
 		if first && ctx.Err() == nil {
 			g.topic.Conn.Log.Warn("the control topic is unavailable, so a copy of this table will not be recognized", "error", err.Error())
 		}
@@ -91,7 +91,7 @@ func (n *NoLanes) awaitRecord(ctx context.Context) (record lineage.Binding, err 
 			record, err = n.guard.loadRecord(loading)
 		}
 		cancel()
-		if err = topic.ExplainForbidden(err); err == nil || relay.AsSetup(err) != nil || time.Since(began) > recordWait || !task.Sleep(ctx, control.RecheckAfter) {
+		if err = topic.ExplainForbidden(err); err == nil || event.AsSetup(err) != nil || time.Since(began) > recordWait || !task.Sleep(ctx, control.RecheckAfter) {
 			return record, err
 		}
 	}
@@ -100,7 +100,7 @@ func (n *NoLanes) awaitRecord(ctx context.Context) (record lineage.Binding, err 
 // Keep updates the record until ctx ends, and once more then, because a short run finds its sample late.
 func (n *NoLanes) Keep(ctx context.Context) {
 	for n.unchecked && task.Sleep(ctx, saveEvery) {
-		if err := n.Admit(ctx); relay.AsSetup(err) != nil {
+		if err := n.Admit(ctx); event.AsSetup(err) != nil {
 			n.guard.topic.Conn.Log.Error("this relay will be refused at its next start", "error", err.Error())
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
@@ -117,7 +117,7 @@ func (g *Guard) awaitEmpty(ctx context.Context, limit time.Duration) error {
 		}
 		list := strings.Join(names, ", ")
 		if time.Since(began) >= limit {
-			return &relay.SetupError{Kind: relay.SetupConflict, Thing: "group " + g.topic.Name, Reason: "has running members: " + list,
+			return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + g.topic.Name, Reason: "has running members: " + list,
 				Fix: "if they relay this outbox, stop them, then repeat the command\notherwise give this outbox a unique outbox.name"}
 		}
 		if !logged {

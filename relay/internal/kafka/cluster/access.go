@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
@@ -78,7 +78,7 @@ func Check(properties map[string]string) error {
 func usageErrors(problems []settings.Problem) error {
 	errs := make([]error, len(problems))
 	for i, p := range problems {
-		errs[i] = &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka." + p.Property, Reason: p.Reason, Fix: p.Fix}
+		errs[i] = &event.SetupError{Kind: event.SetupUsage, Thing: "kafka." + p.Property, Reason: p.Reason, Fix: p.Fix}
 	}
 	return errors.Join(errs...)
 }

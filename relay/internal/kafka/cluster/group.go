@@ -20,7 +20,7 @@ type GroupOptions struct {
 	Lanes lanes.Options
 }
 
-// Group is an outbox's control topic, binding and consumer group, as seen from one table. It implements relay.Lanes.
+// Group is an outbox's control topic, binding and consumer group, as seen from one table. It implements event.Lanes.
 type Group struct {
 	*lanes.Group
 	Guard *binding.Guard

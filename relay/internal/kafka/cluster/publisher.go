@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/idempotent"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -56,11 +56,11 @@ func (p *Publisher) Discard(ctx context.Context) {
 
 // Producer is a *txn.Producer or an *idempotent.Producer.
 type Producer interface {
-	relay.Sink
+	event.Sink
 	Health() conn.Health
 }
 
-// Flow is a relay.Sink with a connection of its own.
+// Flow is a event.Sink with a connection of its own.
 type Flow struct {
 	Producer
 	Conn   *conn.Conn

@@ -14,18 +14,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/kafkaauth"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 )
 
 // diagnose explains to an operator why a connection failed.
-func (c *Conn) diagnose(addr string, err error) *relay.SetupError {
-	e := &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "kafka broker " + addr, Err: err}
+func (c *Conn) diagnose(addr string, err error) *event.SetupError {
+	e := &event.SetupError{Kind: event.SetupUnreachable, Thing: "kafka broker " + addr, Err: err}
 	if credentials, ok := errors.AsType[*kafkaauth.Error](err); ok {
 		e.Thing, e.Reason, e.Fix = credentials.Source, credentials.Err.Error(), credentials.Fix
 		if isCertificate(err) {
-			e.Kind = relay.SetupUsage
+			e.Kind = event.SetupUsage
 		}
 		return e
 	}
@@ -64,14 +64,14 @@ func (c *Conn) protocolHint() string {
 
 const skipHostCheck = "\nor set ssl.endpoint.identification.algorithm to none, which accepts any certificate from a trusted CA"
 
-func (c *Conn) diagnoseTLS(e *relay.SetupError, err error) bool {
+func (c *Conn) diagnoseTLS(e *event.SetupError, err error) bool {
 	var unknown x509.UnknownAuthorityError
 	var host x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	var header tls.RecordHeaderError
 	var remote *net.OpError
 	var own *settings.PropertyError
-	e.Kind = relay.SetupUsage
+	e.Kind = event.SetupUsage
 	switch {
 	case errors.As(err, &own):
 		e.Thing, e.Reason = "kafka."+own.Property, own.Err.Error()
@@ -89,13 +89,13 @@ func (c *Conn) diagnoseTLS(e *relay.SetupError, err error) bool {
 	case errors.As(err, &header):
 		e.Reason, e.Fix = "the listener does not use TLS", "set security.protocol to PLAINTEXT or SASL_PLAINTEXT\nor use the port of a TLS listener"
 	default:
-		e.Kind = relay.SetupUnreachable
+		e.Kind = event.SetupUnreachable
 		return false
 	}
 	return true
 }
 
-func (c *Conn) diagnoseBroker(e *relay.SetupError, err error) bool {
+func (c *Conn) diagnoseBroker(e *event.SetupError, err error) bool {
 	var broker *kerr.Error
 	if !errors.As(err, &broker) {
 		return false
@@ -105,14 +105,14 @@ func (c *Conn) diagnoseBroker(e *relay.SetupError, err error) bool {
 	e.Fix = c.Hint(p.hint, "")
 	switch {
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.Config.UsesIAM():
-		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("IAM authentication failed: %q", err)
+		e.Kind, e.Reason = event.SetupPermission, fmt.Sprintf("IAM authentication failed: %q", err)
 		e.Fix = "allow kafka-cluster:Connect in the IAM policy\ncheck the AWS credentials, the region and this host's clock"
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("authentication as %s failed (%s)", strings.TrimPrefix(c.Config.Principal(), "User:"), broker.Message)
+		e.Kind, e.Reason = event.SetupPermission, fmt.Sprintf("authentication as %s failed (%s)", strings.TrimPrefix(c.Config.Principal(), "User:"), broker.Message)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("%s is not authorized to use an idempotent producer (%s)", c.Config.Principal(), broker.Message)
-	case p.class == relay.ClassRelay:
-		e.Kind = relay.SetupUsage
+		e.Kind, e.Reason = event.SetupPermission, fmt.Sprintf("%s is not authorized to use an idempotent producer (%s)", c.Config.Principal(), broker.Message)
+	case p.class == event.ClassRelay:
+		e.Kind = event.SetupUsage
 	}
 	return true
 }

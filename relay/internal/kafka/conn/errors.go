@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -47,16 +47,16 @@ func classify(err error) (meaning, string) {
 	}
 	switch {
 	case errors.Is(err, kgo.ErrClientClosed):
-		return meaning{class: relay.ClassUnavailable}, CodeClosed
+		return meaning{class: event.ClassUnavailable}, CodeClosed
 	case errors.Is(err, kgo.ErrMaxBuffered):
-		return meaning{class: relay.ClassUnavailable}, CodeBufferFull
+		return meaning{class: event.ClassUnavailable}, CodeBufferFull
 	case isCertificate(err):
-		return meaning{class: relay.ClassRelay, hint: "check the ssl.* properties"}, CodeTLS
+		return meaning{class: event.ClassRelay, hint: "check the ssl.* properties"}, CodeTLS
 	case isNetwork(err):
 		return clusterOutage, CodeUnreachable
 	}
 	// The rest comes from the client library, such as a timeout or an abort, and is never the record's fault.
-	return meaning{class: relay.ClassUnavailable}, CodeClient
+	return meaning{class: event.ClassUnavailable}, CodeClient
 }
 
 // isNetwork includes a context that has ended, because it bounded the wait for a broker.
@@ -98,17 +98,17 @@ func IsForbidden(err error) bool {
 }
 
 // Failure describes an error that a topic's records have met.
-func (c *Conn) Failure(topic string, err error) *relay.Failure {
+func (c *Conn) Failure(topic string, err error) *event.Failure {
 	m, code := classify(err)
 	if m.hint == hintCreate && c.Options.CreateTopics != (CreateTopics{}) {
 		m.hint = HintCreating
 	}
-	f := &relay.Failure{Class: m.class, Code: code, Hint: c.Hint(m.hint, topic), Text: fmt.Sprintf("topic %s: %s", topic, err)}
+	f := &event.Failure{Class: m.class, Code: code, Hint: c.Hint(m.hint, topic), Text: fmt.Sprintf("topic %s: %s", topic, err)}
 	if broker, ok := errors.AsType[*kerr.Error](err); ok {
 		f.Text = fmt.Sprintf("topic %s: %s", topic, strings.TrimSuffix(broker.Description, "."))
 	}
 	if m.perTopic {
-		f.Class = relay.ClassUnavailable
+		f.Class = event.ClassUnavailable
 	}
 	if m.grace {
 		f.Grace = c.Options.UnknownTopicGrace
@@ -117,11 +117,11 @@ func (c *Conn) Failure(topic string, err error) *relay.Failure {
 }
 
 // RequestFailure is Failure for an error that no single record has caused, even if its code can also reject one.
-func (c *Conn) RequestFailure(topic string, err error) *relay.Failure {
+func (c *Conn) RequestFailure(topic string, err error) *event.Failure {
 	f := c.Failure(topic, err)
 	switch {
 	case RejectsBatch(err):
-		f.Class, f.Hint = relay.ClassUnavailable, maybeTransient.hint
+		f.Class, f.Hint = event.ClassUnavailable, maybeTransient.hint
 	case errors.Is(err, kgo.ErrClientClosed) && c.LoweredLimit() > 0:
 		f.Code, f.Text = CodeUnreachable, "topic "+topic+": a broker closed the connection on a large request; retrying with smaller ones"
 	}
@@ -129,13 +129,13 @@ func (c *Conn) RequestFailure(topic string, err error) *relay.Failure {
 }
 
 // Held is the failure of a record that follows a rejected one with the same key.
-func Held(topic string) *relay.Failure {
-	return &relay.Failure{Class: relay.ClassHeld, Code: CodeHeld, Text: "topic " + topic + ": an earlier record with the same key has failed"}
+func Held(topic string) *event.Failure {
+	return &event.Failure{Class: event.ClassHeld, Code: CodeHeld, Text: "topic " + topic + ": an earlier record with the same key has failed"}
 }
 
 // Cancelled is the failure of a record whose context ended before it was sent.
-func Cancelled() *relay.Failure {
-	return &relay.Failure{Class: relay.ClassUnavailable, Code: CodeCancelled, Text: "the relay stopped before the record was sent"}
+func Cancelled() *event.Failure {
+	return &event.Failure{Class: event.ClassUnavailable, Code: CodeCancelled, Text: "the relay stopped before the record was sent"}
 }
 
 // Hint replaces {servers}, {principal}, {replicas} and {topic} in a remedy.

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/kafkaauth"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -33,10 +33,10 @@ func TestMeanings_CoverEveryErrorCode(t *testing.T) {
 		known++
 		p, placed := meanings[err]
 		require.True(t, placed, "%s (%d) has no place", err.Message, code)
-		require.Contains(t, []relay.Class{relay.ClassRetriable, relay.ClassPermanent, relay.ClassUnavailable, relay.ClassRelay}, p.class)
+		require.Contains(t, []event.Class{event.ClassRetriable, event.ClassPermanent, event.ClassUnavailable, event.ClassRelay}, p.class)
 		require.NotEmpty(t, p.hint, err.Message)
 		if p.batch {
-			require.Contains(t, []relay.Class{relay.ClassRetriable, relay.ClassPermanent}, p.class, "%s: only a record can be at fault", err.Message)
+			require.Contains(t, []event.Class{event.ClassRetriable, event.ClassPermanent}, p.class, "%s: only a record can be at fault", err.Message)
 		}
 	}
 	require.Equal(t, len(meanings), known)
@@ -45,22 +45,22 @@ func TestMeanings_CoverEveryErrorCode(t *testing.T) {
 // A temporary error must not use up an attempt, and a permanent one must not be retried.
 func TestMeanings_SeparateTemporaryFromPermanentErrors(t *testing.T) {
 	t.Parallel()
-	want := map[*kerr.Error]relay.Class{
-		kerr.MessageTooLarge: relay.ClassPermanent, kerr.RecordListTooLarge: relay.ClassPermanent, kerr.InvalidRecord: relay.ClassPermanent,
-		kerr.InvalidTopicException: relay.ClassPermanent, kerr.UnknownTopicOrPartition: relay.ClassPermanent,
-		kerr.CorruptMessage: relay.ClassRetriable, kerr.UnknownServerError: relay.ClassRetriable,
-		kerr.NotLeaderForPartition: relay.ClassUnavailable, kerr.LeaderNotAvailable: relay.ClassUnavailable, kerr.NotEnoughReplicas: relay.ClassUnavailable,
-		kerr.NotEnoughReplicasAfterAppend: relay.ClassUnavailable, kerr.RequestTimedOut: relay.ClassUnavailable, kerr.KafkaStorageError: relay.ClassUnavailable,
-		kerr.CoordinatorNotAvailable: relay.ClassUnavailable, kerr.TopicAuthorizationFailed: relay.ClassUnavailable,
-		kerr.OutOfOrderSequenceNumber: relay.ClassUnavailable, kerr.UnknownProducerID: relay.ClassUnavailable,
-		kerr.SaslAuthenticationFailed: relay.ClassRelay, kerr.ClusterAuthorizationFailed: relay.ClassRelay, kerr.UnsupportedVersion: relay.ClassRelay,
+	want := map[*kerr.Error]event.Class{
+		kerr.MessageTooLarge: event.ClassPermanent, kerr.RecordListTooLarge: event.ClassPermanent, kerr.InvalidRecord: event.ClassPermanent,
+		kerr.InvalidTopicException: event.ClassPermanent, kerr.UnknownTopicOrPartition: event.ClassPermanent,
+		kerr.CorruptMessage: event.ClassRetriable, kerr.UnknownServerError: event.ClassRetriable,
+		kerr.NotLeaderForPartition: event.ClassUnavailable, kerr.LeaderNotAvailable: event.ClassUnavailable, kerr.NotEnoughReplicas: event.ClassUnavailable,
+		kerr.NotEnoughReplicasAfterAppend: event.ClassUnavailable, kerr.RequestTimedOut: event.ClassUnavailable, kerr.KafkaStorageError: event.ClassUnavailable,
+		kerr.CoordinatorNotAvailable: event.ClassUnavailable, kerr.TopicAuthorizationFailed: event.ClassUnavailable,
+		kerr.OutOfOrderSequenceNumber: event.ClassUnavailable, kerr.UnknownProducerID: event.ClassUnavailable,
+		kerr.SaslAuthenticationFailed: event.ClassRelay, kerr.ClusterAuthorizationFailed: event.ClassRelay, kerr.UnsupportedVersion: event.ClassRelay,
 	}
 	for err, class := range want {
 		require.Equal(t, class, meanings[err].class, err.Message)
 	}
 	attempts := 0
 	for _, p := range meanings {
-		if p.class == relay.ClassRetriable {
+		if p.class == event.ClassRetriable {
 			attempts++
 		}
 	}
@@ -72,24 +72,24 @@ func TestClassify_LibraryAndNetworkErrors(t *testing.T) {
 	dial := &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
 	for _, c := range []struct {
 		err   error
-		class relay.Class
+		class event.Class
 		code  string
 	}{
-		{fmt.Errorf("wrapped: %w (uncompressed_bytes=1)", kerr.MessageTooLarge), relay.ClassPermanent, "MESSAGE_TOO_LARGE"},
-		{&kerr.Error{Message: "FROM_THE_FUTURE", Code: 999}, relay.ClassUnavailable, "FROM_THE_FUTURE"},
-		{kgo.ErrRecordTimeout, relay.ClassUnavailable, CodeClient},
-		{kgo.ErrRecordRetries, relay.ClassUnavailable, CodeClient},
-		{kgo.ErrAborting, relay.ClassUnavailable, CodeClient},
-		{kgo.ErrMaxBuffered, relay.ClassUnavailable, CodeBufferFull},
-		{kgo.ErrClientClosed, relay.ClassUnavailable, CodeClosed},
-		{&kgo.ErrDataLoss{Topic: "t"}, relay.ClassUnavailable, CodeClient},
-		{&kgo.ErrFirstReadEOF{}, relay.ClassUnavailable, CodeUnreachable},
-		{context.DeadlineExceeded, relay.ClassUnavailable, CodeUnreachable},
-		{fmt.Errorf("metadata: %w", dial), relay.ClassUnavailable, CodeUnreachable},
-		{&net.DNSError{Name: "kafka", IsNotFound: true}, relay.ClassUnavailable, CodeUnreachable},
-		{io.EOF, relay.ClassUnavailable, CodeUnreachable},
-		{x509.UnknownAuthorityError{}, relay.ClassRelay, CodeTLS},
-		{errors.New("something new"), relay.ClassUnavailable, CodeClient},
+		{fmt.Errorf("wrapped: %w (uncompressed_bytes=1)", kerr.MessageTooLarge), event.ClassPermanent, "MESSAGE_TOO_LARGE"},
+		{&kerr.Error{Message: "FROM_THE_FUTURE", Code: 999}, event.ClassUnavailable, "FROM_THE_FUTURE"},
+		{kgo.ErrRecordTimeout, event.ClassUnavailable, CodeClient},
+		{kgo.ErrRecordRetries, event.ClassUnavailable, CodeClient},
+		{kgo.ErrAborting, event.ClassUnavailable, CodeClient},
+		{kgo.ErrMaxBuffered, event.ClassUnavailable, CodeBufferFull},
+		{kgo.ErrClientClosed, event.ClassUnavailable, CodeClosed},
+		{&kgo.ErrDataLoss{Topic: "t"}, event.ClassUnavailable, CodeClient},
+		{&kgo.ErrFirstReadEOF{}, event.ClassUnavailable, CodeUnreachable},
+		{context.DeadlineExceeded, event.ClassUnavailable, CodeUnreachable},
+		{fmt.Errorf("metadata: %w", dial), event.ClassUnavailable, CodeUnreachable},
+		{&net.DNSError{Name: "kafka", IsNotFound: true}, event.ClassUnavailable, CodeUnreachable},
+		{io.EOF, event.ClassUnavailable, CodeUnreachable},
+		{x509.UnknownAuthorityError{}, event.ClassRelay, CodeTLS},
+		{errors.New("something new"), event.ClassUnavailable, CodeClient},
 	} {
 		p, code := classify(c.err)
 		require.Equal(t, c.class, p.class, "%v", c.err)
@@ -100,9 +100,9 @@ func TestClassify_LibraryAndNetworkErrors(t *testing.T) {
 func TestFailure_OfOneTopicDoesNotStopTheRelay(t *testing.T) {
 	t.Parallel()
 	s := open(t, kafkatest.Properties("a:1"), Options{})
-	for err, class := range map[error]relay.Class{
-		kerr.PolicyViolation: relay.ClassUnavailable, kerr.InvalidTimestamp: relay.ClassUnavailable, kerr.InvalidReplicationFactor: relay.ClassUnavailable,
-		kerr.ClusterAuthorizationFailed: relay.ClassRelay, kerr.SaslAuthenticationFailed: relay.ClassRelay,
+	for err, class := range map[error]event.Class{
+		kerr.PolicyViolation: event.ClassUnavailable, kerr.InvalidTimestamp: event.ClassUnavailable, kerr.InvalidReplicationFactor: event.ClassUnavailable,
+		kerr.ClusterAuthorizationFailed: event.ClassRelay, kerr.SaslAuthenticationFailed: event.ClassRelay,
 	} {
 		require.Equal(t, class, s.Failure("orders", err).Class, "%s", err)
 	}

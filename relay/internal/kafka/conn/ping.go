@@ -10,14 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/kafkaauth"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Ping is kafka.Sink.Ping: it checks Reach, and that the client may have a producer id.
 func (c *Conn) Ping(ctx context.Context) error {
-	return c.repeatIfClosed(ctx, func(ctx, limited context.Context) *relay.SetupError {
+	return c.repeatIfClosed(ctx, func(ctx, limited context.Context) *event.SetupError {
 		if setup := c.reach(ctx, limited); setup != nil {
 			return setup
 		}
@@ -28,7 +28,7 @@ func (c *Conn) Ping(ctx context.Context) error {
 	})
 }
 
-// Reach checks that a seed answers, and then a broker at its advertised address. Its error is a *relay.SetupError.
+// Reach checks that a seed answers, and then a broker at its advertised address. Its error is a *event.SetupError.
 func (c *Conn) Reach(ctx context.Context) error { return c.repeatIfClosed(ctx, c.reach) }
 
 // A closed connection must recur pingTries times, with pauses that grow by pingPause, before it counts as a wrong setup.
@@ -40,7 +40,7 @@ const (
 // repeatIfClosed runs a check within request.timeout.ms; the diagnosis of a failure may take a little longer. A listener
 // that closes the connection suggests a wrong protocol, which would stop the relay for good. Networks and stopping
 // brokers close connections too, so the check is repeated first.
-func (c *Conn) repeatIfClosed(ctx context.Context, check func(ctx, limited context.Context) *relay.SetupError) error {
+func (c *Conn) repeatIfClosed(ctx context.Context, check func(ctx, limited context.Context) *event.SetupError) error {
 	limited, cancel := context.WithTimeout(ctx, c.Config.RequestTimeout)
 	defer cancel()
 	for try := time.Duration(1); ; try++ {
@@ -48,13 +48,13 @@ func (c *Conn) repeatIfClosed(ctx context.Context, check func(ctx, limited conte
 		if setup == nil {
 			return nil
 		}
-		if setup.Kind == relay.SetupUnreachable || !isClosed(setup.Err) || try == pingTries || !task.Sleep(limited, try*pingPause) {
+		if setup.Kind == event.SetupUnreachable || !isClosed(setup.Err) || try == pingTries || !task.Sleep(limited, try*pingPause) {
 			return setup
 		}
 	}
 }
 
-func (c *Conn) reach(ctx, limited context.Context) *relay.SetupError {
+func (c *Conn) reach(ctx, limited context.Context) *event.SetupError {
 	client := c.Client()
 	if err := client.Ping(limited); err != nil {
 		return c.Unreachable(ctx, err)
@@ -64,7 +64,7 @@ func (c *Conn) reach(ctx, limited context.Context) *relay.SetupError {
 
 // Unreachable explains why no broker answered. The library may report only that a context ended, while its attempts
 // failed for a more useful reason.
-func (c *Conn) Unreachable(ctx context.Context, err error) *relay.SetupError {
+func (c *Conn) Unreachable(ctx context.Context, err error) *event.SetupError {
 	addr := c.Config.Seeds[len(c.Config.Seeds)-1]
 	if at, last := c.connectErrors.last(); last != nil && (IsContext(err) || errors.Is(last, err)) {
 		addr, err = at, last
@@ -72,7 +72,7 @@ func (c *Conn) Unreachable(ctx context.Context, err error) *relay.SetupError {
 	setup := c.diagnose(addr, err)
 	var header tls.RecordHeaderError
 	var credentials *kafkaauth.Error
-	if errors.As(err, &credentials) || isRefused(err) || isDNS(err) || setup.Kind != relay.SetupUnreachable && !errors.As(err, &header) {
+	if errors.As(err, &credentials) || isRefused(err) || isDNS(err) || setup.Kind != event.SetupUnreachable && !errors.As(err, &header) {
 		return setup
 	}
 	// Something listens there, but does not behave like a broker with this protocol.
@@ -85,7 +85,7 @@ func (c *Conn) Unreachable(ctx context.Context, err error) *relay.SetupError {
 
 // reachAdvertised tries the brokers at their advertised addresses until one answers. A listener that advertises a name
 // which only its own host knows is the most common fault of a first setup.
-func (c *Conn) reachAdvertised(ctx context.Context, client *Client) *relay.SetupError {
+func (c *Conn) reachAdvertised(ctx context.Context, client *Client) *event.SetupError {
 	var last error
 	for _, b := range client.DiscoveredBrokers() {
 		if _, last = b.Request(ctx, kmsg.NewPtrApiVersionsRequest()); last == nil {

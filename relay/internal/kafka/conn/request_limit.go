@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const (
@@ -99,14 +99,14 @@ func (l *requestLimit) closed(broker string, size int, sentAt time.Time) {
 	})
 }
 
-// requestError returns a *relay.SetupError if a broker keeps closing the connection on requests that cannot shrink, or nil.
+// requestError returns a *event.SetupError if a broker keeps closing the connection on requests that cannot shrink, or nil.
 func (c *Conn) requestError() error {
 	l := &c.requests
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for key, s := range l.streaks {
 		if s.closes >= closesToAct && time.Since(s.at) < slowMemory {
-			return &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "kafka broker " + key.broker,
+			return &event.SetupError{Kind: event.SetupUnreachable, Thing: "kafka broker " + key.broker,
 				Reason: fmt.Sprintf("closes the connection on a produce request of %d bytes", s.size), Fix: "check the broker's log\nif the request is too large, " + hintRequestSize}
 		}
 	}

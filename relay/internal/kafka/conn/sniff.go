@@ -10,7 +10,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // sniffWait bounds the inspection of a port that does not answer like a broker.
@@ -22,7 +22,7 @@ var hello = []byte{0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 7, 0, 0}
 
 // sniff sends hello without TLS and identifies the server by the first bytes of its response. If the port closes the
 // connection instead, sniff tries a TLS handshake. It returns nil if it learns nothing.
-func (c *Conn) sniff(ctx context.Context, addr string) *relay.SetupError {
+func (c *Conn) sniff(ctx context.Context, addr string) *event.SetupError {
 	ctx, cancel := context.WithTimeout(ctx, sniffWait)
 	defer cancel()
 	conn, err := c.connect(ctx, "tcp", addr)
@@ -55,14 +55,14 @@ func (c *Conn) speaksTLS(ctx context.Context, addr string) bool {
 	return err == nil || errors.As(err, &remote) && remote.Op == "remote error"
 }
 
-func speaksTLS(addr string) *relay.SetupError {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka broker " + addr, Reason: "the listener requires TLS",
+func speaksTLS(addr string) *event.SetupError {
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "kafka broker " + addr, Reason: "the listener requires TLS",
 		Fix: "set security.protocol to SSL or SASL_SSL"}
 }
 
 // recognise identifies a server by the start of its response.
-func (c *Conn) recognise(addr string, b []byte) *relay.SetupError {
-	e := &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka broker " + addr,
+func (c *Conn) recognise(addr string, b []byte) *event.SetupError {
+	e := &event.SetupError{Kind: event.SetupUsage, Thing: "kafka broker " + addr,
 		Fix: "correct the port in bootstrap.servers"}
 	switch {
 	case bytes.HasPrefix(b, []byte("HTTP/")):

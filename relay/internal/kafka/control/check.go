@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -56,7 +56,7 @@ func (t *Topic) checkGroupProtocol(ctx context.Context) error {
 	}
 	client := t.Conn.Client().Client
 	unavailable := func(reason string) error {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka.group.protocol", Reason: "the consumer protocol is unavailable: " + reason,
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "kafka.group.protocol", Reason: "the consumer protocol is unavailable: " + reason,
 			Fix: "set group.protocol: classic\nor run Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer in group.coordinator.rebalance.protocols"}
 	}
 	switch broker, err := brokerWithout(ctx, client, kmsg.ConsumerGroupHeartbeat, 1); {
@@ -90,7 +90,7 @@ func (t *Topic) checkACLs(detail kadm.TopicDetail) error {
 // checkLayout checks the partitions and settings, since the topic may have been created by hand. It then records the id.
 func (t *Topic) checkLayout(ctx context.Context, detail kadm.TopicDetail) error {
 	if n := int32(len(detail.Partitions)); n != t.Lanes {
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + t.Name,
+		return &event.SetupError{Kind: event.SetupConflict, Thing: "topic " + t.Name,
 			Reason: fmt.Sprintf("has %d partitions, but relay.lanes is %d; the two must match", n, t.Lanes),
 			Fix:    fmt.Sprintf("set relay.lanes: %d\nor, to change the number of lanes, %s", n, HintReset)}
 	}
@@ -99,7 +99,7 @@ func (t *Topic) checkLayout(ctx context.Context, detail kadm.TopicDetail) error 
 		return err
 	}
 	if reason, name, value := badSetting(info); name != "" {
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + t.Name, Reason: reason,
+		return &event.SetupError{Kind: event.SetupConflict, Thing: "topic " + t.Name, Reason: reason,
 			Fix: fmt.Sprintf("set %s=%s on the topic\nor %s", name, value, HintReset)}
 	}
 	var findings []topics.Finding

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/internal/owntopic"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -104,7 +104,7 @@ func (t *Topic) creationError(result kadm.CreateTopicResponse) error {
 	switch err := topics.CreationError(result); {
 	case err == nil, errors.Is(err, kerr.TopicAlreadyExists), kerr.IsRetriable(err):
 	case owntopic.RefusesSettings(err):
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "topic " + t.Name, Reason: "cannot be created: " + err.Error(), Err: err,
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "topic " + t.Name, Reason: "cannot be created: " + err.Error(), Err: err,
 			Fix: fmt.Sprintf("create it with %d partitions and cleanup.policy=compact\n"+
 				"or adapt outbox.name, relay.lanes or relay.create_topics.replication_factor to the cluster's policy", t.Lanes)}
 	default:
@@ -182,12 +182,12 @@ func (t *Topic) RepairSettings(ctx context.Context) error {
 // changeFailed explains a rejected change of the topic. Relays do not need these APIs or ACLs, so they are often missing.
 func (t *Topic) changeFailed(ctx context.Context, api kmsg.Key, operation, change string, err error) error {
 	if broker, _ := brokerWithout(ctx, t.Conn.Client().Client, api, 0); broker != "" {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "topic " + t.Name, Err: err,
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "topic " + t.Name, Err: err,
 			Reason: "cannot be changed, because broker " + broker + " lacks " + api.Name(), Fix: change + " with the cluster's own tools, then repeat the command"}
 	}
 	if !conn.IsForbidden(err) {
 		return fmt.Errorf("change topic %s (%s): %w", t.Name, operation, err)
 	}
-	return &relay.SetupError{Kind: relay.SetupPermission, Thing: "topic " + t.Name, Err: err,
+	return &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + t.Name, Err: err,
 		Reason: fmt.Sprintf("%s lacks the %s ACL", t.Conn.Config.Principal(), operation), Fix: "grant it or use other credentials, then repeat the command"}
 }

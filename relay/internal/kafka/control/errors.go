@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 )
@@ -35,7 +35,7 @@ func (t *Topic) GrantHint(err error) string {
 
 // ExplainForbidden applies Explain to a missing ACL, and returns any other error as it is.
 func (t *Topic) ExplainForbidden(err error) error {
-	if conn.IsForbidden(err) && relay.AsSetup(err) == nil {
+	if conn.IsForbidden(err) && event.AsSetup(err) == nil {
 		return t.Explain(err)
 	}
 	return err
@@ -46,17 +46,17 @@ func Unreadable(lane int32, where string, err error) error {
 	if !errors.Is(err, progress.ErrNewer) {
 		return fmt.Errorf("lane %d, %s: %w; %s", lane, where, err, HintReset)
 	}
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: fmt.Sprintf("progress of lane %d", lane), Reason: err.Error(), Err: err,
+	return &event.SetupError{Kind: event.SetupConflict, Thing: fmt.Sprintf("progress of lane %d", lane), Reason: err.Error(), Err: err,
 		Fix: "run that version until all events it sent are marked, or upgrade this relay to it\nif another program wrote to the control topic, " + HintReset}
 }
 
 // Explain describes a broker's error for an operator. If the result has no Fix, the error may be temporary.
-func (t *Topic) Explain(err error) *relay.SetupError {
-	e := &relay.SetupError{Kind: relay.SetupUsage, Thing: "group " + t.Name, Reason: err.Error(), Err: err}
+func (t *Topic) Explain(err error) *event.SetupError {
+	e := &event.SetupError{Kind: event.SetupUsage, Thing: "group " + t.Name, Reason: err.Error(), Err: err}
 	who := t.Conn.Config.Principal()
 	switch {
 	case conn.IsForbidden(err):
-		e.Kind, e.Fix = relay.SetupPermission, t.GrantHint(err)
+		e.Kind, e.Fix = event.SetupPermission, t.GrantHint(err)
 		switch {
 		case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
 			e.Thing, e.Reason = "transactional ids "+t.Name+"/…", who+" is not authorized to use them"
@@ -66,15 +66,15 @@ func (t *Topic) Explain(err error) *relay.SetupError {
 			e.Thing, e.Reason = "topic "+t.Name, who+" is not authorized to create, read or write the control topic"
 		}
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		e.Kind, e.Reason = relay.SetupPermission, "authentication as "+strings.TrimPrefix(who, "User:")+" failed (SASL_AUTHENTICATION_FAILED)"
+		e.Kind, e.Reason = event.SetupPermission, "authentication as "+strings.TrimPrefix(who, "User:")+" failed (SASL_AUTHENTICATION_FAILED)"
 	case errors.Is(err, kerr.FencedInstanceID):
-		e.Kind, e.Thing = relay.SetupConflict, "kafka.group.instance.id "+t.Conn.Config.InstanceID
+		e.Kind, e.Thing = event.SetupConflict, "kafka.group.instance.id "+t.Conn.Config.InstanceID
 		e.Reason, e.Fix = "another relay joined with the same id and replaced this one", "give each relay a unique id\nor run only one relay"
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
-		e.Kind, e.Reason = relay.SetupConflict, "its members use an unknown assignment protocol; they are not relays, or run a different version"
+		e.Kind, e.Reason = event.SetupConflict, "its members use an unknown assignment protocol; they are not relays, or run a different version"
 		e.Fix = "list them: postrider lanes reset --dry-run\nif they are relays of this outbox, stop them; otherwise choose another outbox.name"
 	case errors.Is(err, kerr.GroupMaxSizeReached):
-		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "has reached the brokers' member limit (group.max.size)", "run fewer relays\nor raise group.max.size"
+		e.Kind, e.Reason, e.Fix = event.SetupConflict, "has reached the brokers' member limit (group.max.size)", "run fewer relays\nor raise group.max.size"
 	case errors.Is(err, kerr.InvalidSessionTimeout):
 		e.Thing, e.Reason = "relay.session_timeout", t.SessionTimeout.String()+" is outside the range the brokers allow"
 		e.Fix = "choose a value between group.min.session.timeout.ms (6s by default) and group.max.session.timeout.ms"

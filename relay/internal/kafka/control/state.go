@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
@@ -17,8 +17,8 @@ import (
 type State struct {
 	Lanes      int32           // partitions of the control topic; 0 if it does not exist
 	Table      string          // the table that the outbox name is bound to, if any
-	Sent       []relay.SentRow // committed to Kafka, and perhaps not marked
-	Old        []relay.SentRow // like Sent, of lanes whose offsets are lost; call DropReplays before marking them
+	Sent       []event.SentRow // committed to Kafka, and perhaps not marked
+	Old        []event.SentRow // like Sent, of lanes whose offsets are lost; call DropReplays before marking them
 	Unreadable int             // progress records and offset metadata that are damaged
 }
 
@@ -43,7 +43,7 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 		return state, nil, err
 	}
 	var newer error
-	add := func(o Offset, rows []relay.SentRow, err error, byRelay bool) {
+	add := func(o Offset, rows []event.SentRow, err error, byRelay bool) {
 		if o.Metadata.Table != t.Table {
 			rows = t.WithOwnEventIDs(rows)
 		}
@@ -55,7 +55,7 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 			state.Unreadable++
 		}
 		if byRelay && errors.Is(err, progress.ErrNewer) {
-			newer = &relay.SetupError{Kind: relay.SetupConflict, Thing: fmt.Sprintf("progress of lane %d", o.Lane), Reason: err.Error(), Err: err,
+			newer = &event.SetupError{Kind: event.SetupConflict, Thing: fmt.Sprintf("progress of lane %d", o.Lane), Reason: err.Error(), Err: err,
 				Fix: "reset the lanes with that version"}
 		}
 	}
@@ -90,8 +90,8 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 
 // DropReplays filters the progress of lanes whose offsets are lost, because marking a row again would cancel an operator's
 // replay. It searches the table once for all lists.
-func (t *Topic) DropReplays(ctx context.Context, lists ...*[]relay.SentRow) error {
-	listed := map[relay.RowID]bool{}
+func (t *Topic) DropReplays(ctx context.Context, lists ...*[]event.SentRow) error {
+	listed := map[event.RowID]bool{}
 	for _, list := range lists {
 		for _, s := range *list {
 			listed[s.Row] = true
@@ -105,7 +105,7 @@ func (t *Topic) DropReplays(ctx context.Context, lists ...*[]relay.SentRow) erro
 		return err
 	}
 	for _, list := range lists {
-		*list = slices.DeleteFunc(*list, func(s relay.SentRow) bool { return replays[s.Row] })
+		*list = slices.DeleteFunc(*list, func(s event.SentRow) bool { return replays[s.Row] })
 	}
 	return nil
 }
@@ -117,6 +117,6 @@ func (t *Topic) IsOwn(table string) bool {
 
 // WithOwnEventIDs drops the rows whose event id is only the row's id, for progress that may be another table's. Such a row
 // matches any table, and marking on that evidence could lose an event.
-func (t *Topic) WithOwnEventIDs(rows []relay.SentRow) []relay.SentRow {
-	return slices.DeleteFunc(rows, func(r relay.SentRow) bool { return r.Event == relay.HashEvent(t.EventIDPrefix+string(r.Row)) })
+func (t *Topic) WithOwnEventIDs(rows []event.SentRow) []event.SentRow {
+	return slices.DeleteFunc(rows, func(r event.SentRow) bool { return r.Event == event.HashEvent(t.EventIDPrefix+string(r.Row)) })
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -38,7 +38,7 @@ type LaneStatus struct {
 	ProgressAt *time.Time `json:"progress_at,omitempty"`
 	// UnmarkedEvents counts published events whose mark the table has rejected. UnmarkedRow is the oldest of their rows.
 	UnmarkedEvents int         `json:"unmarked_events,omitempty"`
-	UnmarkedRow    relay.RowID `json:"unmarked_row,omitempty"`
+	UnmarkedRow    event.RowID `json:"unmarked_row,omitempty"`
 
 	member string   // of a static member; see Members.Has
 	group  *Members // It is a pointer, so that the type stays comparable.
@@ -96,8 +96,8 @@ func (t *Topic) Status(ctx context.Context) ([]LaneStatus, error) {
 	}
 	lanes, err := t.status(ctx)
 	if err != nil && errors.Is(context.Cause(ctx), errSilent) {
-		if setup := relay.AsSetup(err); setup == nil || conn.IsContext(setup.Err) {
-			return nil, &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "Kafka at " + strings.Join(t.Conn.Config.Seeds, ","), Reason: errSilent.Error(),
+		if setup := event.AsSetup(err); setup == nil || conn.IsContext(setup.Err) {
+			return nil, &event.SetupError{Kind: event.SetupUnreachable, Thing: "Kafka at " + strings.Join(t.Conn.Config.Seeds, ","), Reason: errSilent.Error(),
 				Fix: "check the brokers and kafka.security.protocol\nto wait longer, set kafka.request.timeout.ms"}
 		}
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -59,7 +59,7 @@ type Topic struct {
 	// Recognized is set once a reset has found that Table is the bound table, or its successor.
 	Recognized atomic.Bool
 	// FindReplays is that of the table's lineage.Site, and may be nil.
-	FindReplays func(context.Context, map[relay.RowID]bool) (map[relay.RowID]bool, error)
+	FindReplays func(context.Context, map[event.RowID]bool) (map[event.RowID]bool, error)
 
 	suspected chan struct{} // wakes AwaitDeletion
 	fences    fences
@@ -76,7 +76,7 @@ func New(c *conn.Conn, o Options) *Topic {
 	var random [4]byte
 	_, _ = rand.Read(random[:])
 	return &Topic{
-		Options: o, Name: relay.ControlTopic(o.Outbox), Conn: c, Cache: topics.NewCache(c), suspected: make(chan struct{}, 1),
+		Options: o, Name: event.ControlTopic(o.Outbox), Conn: c, Cache: topics.NewCache(c), suspected: make(chan struct{}, 1),
 		Run:    strings.NewReplacer("/", "_", " ", "_").Replace(o.Relay) + "-" + hex.EncodeToString(random[:]),
 		fences: fences{done: map[string]bool{}, former: map[string]progress.Metadata{}, wake: make(chan struct{}, 1)},
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
@@ -108,7 +108,7 @@ func onResponse(r *kgo.Record, err error) {
 	f := m.flight
 	defer f.conn.Done()
 	if m.SetResult(err); err == nil {
-		f.callback(m.Index, relay.Result{Receipt: m.Receipt()})
+		f.callback(m.Index, event.Result{Receipt: m.Receipt()})
 		r.Key, r.Value, r.Headers = nil, nil, nil // Other records of the write may wait for much longer.
 	}
 	if f.outstanding.Add(-1) > 0 || f.conn.Closed() {
@@ -163,11 +163,11 @@ func (f *flight) endRound() {
 
 // failRecord reports a message that was rejected alone, and holds back the later ones with its key.
 func (f *flight) failRecord(bad *message) {
-	f.report(bad.Index, relay.Result{Failure: f.cache.Rejection(f.plan.Info, &bad.Message)})
+	f.report(bad.Index, event.Result{Failure: f.cache.Rejection(f.plan.Info, &bad.Message)})
 	f.pending = slices.DeleteFunc(f.pending, func(m *message) bool {
 		held := m != bad && bad.Record.Key != nil && m.Record.Key != nil && bytes.Equal(bad.Record.Key, m.Record.Key)
 		if held {
-			f.report(m.Index, relay.Result{Failure: conn.Held(f.to.Topic)})
+			f.report(m.Index, event.Result{Failure: conn.Held(f.to.Topic)})
 		}
 		return held || m == bad
 	})
@@ -177,12 +177,12 @@ func (f *flight) failRecord(bad *message) {
 func (f *flight) failPending(err error) {
 	failure := f.conn.RequestFailure(f.to.Topic, err)
 	if deleted := f.cache.Invalidate(f.to.Topic, err); !deleted {
-		if f.client.Producer.ForceMetadataRefresh(); failure.Class == relay.ClassRelay {
+		if f.client.Producer.ForceMetadataRefresh(); failure.Class == event.ClassRelay {
 			f.replaceRejectedProducer(f.client.Producer)
 		}
 	}
 	for _, m := range f.pending {
-		f.report(m.Index, relay.Result{Failure: failure})
+		f.report(m.Index, event.Result{Failure: failure})
 	}
 	f.pending = nil
 }

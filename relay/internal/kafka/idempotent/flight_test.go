@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -21,9 +21,9 @@ func TestFlight_RoundIsOneBatchOrNothing(t *testing.T) {
 	defer s.Close(t.Context())
 	require.Nil(t, kafkatest.Send(t, s, kafkatest.Record("t", "k", "0"))[0].Failure)
 
-	results := make([]relay.Result, 3)
-	w := &write{Producer: s, done: make(chan struct{}), callback: func(i int, r relay.Result) { results[i] = r }}
-	w.plan(t.Context(), []relay.Record{kafkatest.Record("t", "k", kafkatest.Poison), kafkatest.Record("t", "k", "1"), kafkatest.Record("t", "k", "2")})
+	results := make([]event.Result, 3)
+	w := &write{Producer: s, done: make(chan struct{}), callback: func(i int, r event.Result) { results[i] = r }}
+	w.plan(t.Context(), []event.Record{kafkatest.Record("t", "k", kafkatest.Poison), kafkatest.Record("t", "k", "1"), kafkatest.Record("t", "k", "2")})
 	w.unfinished.Store(1)
 	f := w.flights[0]
 	round := slices.Clone(f.pending)
@@ -36,8 +36,8 @@ func TestFlight_RoundIsOneBatchOrNothing(t *testing.T) {
 	f.client.TryProduce(t.Context(), &round[1].Record, onResponse)
 	f.client.TryProduce(t.Context(), &round[2].Record, onResponse)
 	<-w.done
-	require.Equal(t, relay.ClassPermanent, results[0].Failure.Class)
-	require.Equal(t, relay.ClassHeld, results[1].Failure.Class)
-	require.Equal(t, relay.ClassHeld, results[2].Failure.Class)
+	require.Equal(t, event.ClassPermanent, results[0].Failure.Class)
+	require.Equal(t, event.ClassHeld, results[1].Failure.Class)
+	require.Equal(t, event.ClassHeld, results[2].Failure.Class)
 	require.Len(t, kafkatest.ReadAll(t, k.ListenAddrs()[0], "t")[0], 1)
 }

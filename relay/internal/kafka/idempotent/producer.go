@@ -7,12 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 )
 
-// Producer is the relay.Sink behind kafka.Sink, which documents it.
+// Producer is the event.Sink behind kafka.Sink, which documents it.
 type Producer struct {
 	conn  *conn.Conn
 	cache *topics.Cache
@@ -32,7 +32,7 @@ func New(c *conn.Conn, cache *topics.Cache) *Producer {
 }
 
 // Write is kafka.Sink.Write.
-func (p *Producer) Write(ctx context.Context, recs []relay.Record, report func(i int, r relay.Result)) {
+func (p *Producer) Write(ctx context.Context, recs []event.Record, report func(i int, r event.Result)) {
 	select {
 	case <-p.closing:
 		return

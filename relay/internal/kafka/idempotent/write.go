@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 )
@@ -14,7 +14,7 @@ import (
 // write is one call of Producer.Write. It lives on until its last flight has ended.
 type write struct {
 	*Producer
-	callback func(int, relay.Result)
+	callback func(int, event.Result)
 
 	flights    []*flight
 	unfinished atomic.Int32
@@ -22,25 +22,25 @@ type write struct {
 }
 
 // report does nothing after Close.
-func (w *write) report(i int, r relay.Result) {
+func (w *write) report(i int, r event.Result) {
 	if w.conn.Hold(1) {
 		defer w.conn.Done()
 		w.callback(i, r)
 	}
 }
 
-func (w *write) failAll(recs []relay.Record, f *relay.Failure) {
+func (w *write) failAll(recs []event.Record, f *event.Failure) {
 	for i := range recs {
-		w.report(i, relay.Result{Failure: f})
+		w.report(i, event.Result{Failure: f})
 	}
 }
 
 // plan puts each record into the flight for its partition, or reports why it cannot be sent.
-func (w *write) plan(ctx context.Context, recs []relay.Record) {
+func (w *write) plan(ctx context.Context, recs []event.Record) {
 	ctx, cancel := w.conn.Step(ctx, w.conn.Options.ResponseTimeout)
 	defer cancel()
 	if used, limit := w.bytesInFlight(), w.conn.Config.BufferMemory; used > limit {
-		w.failAll(recs, &relay.Failure{Class: relay.ClassUnavailable, Code: conn.CodeBufferFull, Hint: w.conn.WaitHint(),
+		w.failAll(recs, &event.Failure{Class: event.ClassUnavailable, Code: conn.CodeBufferFull, Hint: w.conn.WaitHint(),
 			Text: fmt.Sprintf("unacknowledged records use %d bytes; the limit is %d (buffer.memory)", used, limit)})
 		return
 	}
@@ -50,7 +50,7 @@ func (w *write) plan(ctx context.Context, recs []relay.Record) {
 	for i := range recs {
 		plan, partition, failure := planner.Place(ctx, &recs[i])
 		if failure != nil {
-			w.report(i, relay.Result{Failure: failure})
+			w.report(i, event.Result{Failure: failure})
 			continue
 		}
 		if missing := int(plan.Info.Partitions) - len(byTopic[plan.Index]); missing > 0 {
@@ -68,7 +68,7 @@ func (w *write) plan(ctx context.Context, recs []relay.Record) {
 }
 
 // fill builds the messages of all flights in a fixed number of allocations.
-func (w *write) fill(recs []relay.Record, byRecord []*flight) {
+func (w *write) fill(recs []event.Record, byRecord []*flight) {
 	total, headers := 0, 0
 	for i, f := range byRecord {
 		if f != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // balancer is the cooperative sticky assignor over some of the members. The others are standbys.
@@ -125,7 +125,7 @@ func chooseStandbys(members []candidate) (standbys []string) {
 			// Among many outboxes only the hash counts. The relay that starts first would otherwise keep them all.
 			trueFirst(a.woken && !a.manyOutboxes, b.woken && !b.manyOutboxes),
 			trueFirst(a.owner && !a.manyOutboxes, b.owner && !b.manyOutboxes),
-			cmp.Compare(relay.HashEvent(a.id), relay.HashEvent(b.id)), // A member id has a random part.
+			cmp.Compare(event.HashEvent(a.id), event.HashEvent(b.id)), // A member id has a random part.
 		)
 	})
 	for _, m := range members[min(active, len(members)):] {

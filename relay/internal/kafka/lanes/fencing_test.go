@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
@@ -138,7 +138,7 @@ func TestFencing_RelaysWithOneNameDoNotFenceEachOther(t *testing.T) {
 // writeOwn writes a counter to each lane that the relay owns.
 func writeOwn(ctx context.Context, s *txn.Producer, g *running, topic string, writes int) error {
 	for n := range writes {
-		var recs []relay.Record
+		var recs []event.Record
 		for lane := range int32(4) {
 			if g.Ownership.Owns(lane) {
 				recs = append(recs, kafkatest.Row(topic, fmt.Sprint("lane-", lane), fmt.Sprint(n), lane))

@@ -7,7 +7,7 @@
 //     (Group.onRevoked). If the old owner has died instead, its session expires.
 //  2. The group assigns it. The new owner waits until no transaction of the old one can commit, and fences it if
 //     necessary. It then reads the progress that the old one has left (takeover.recover).
-//  3. The engine marks those rows as sent, and starts to read the lane (relay.LaneKeeper.Take).
+//  3. The engine marks those rows as sent, and starts to read the lane (event.LaneKeeper.Take).
 //  4. The new owner commits the offset under its own name, and only then may it publish (takeover.claim).
 //
 // A stale owner cannot commit after step 2, because each transaction adds its lanes' offsets under its own generation. This
@@ -33,7 +33,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/binding"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
@@ -102,8 +102,8 @@ func (g *Group) Close() {
 	g.topic.Conn.Close()
 }
 
-// Run is relay.Lanes.Run, and may be called once. It closes the Group.
-func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error {
+// Run is event.Lanes.Run, and may be called once. It closes the Group.
+func (g *Group) Run(ctx context.Context, k event.LaneKeeper) error {
 	defer g.Close()
 	g.keeper.LaneKeeper = k
 	g.unmarked.source, _ = k.(unmarkedSource)
@@ -203,12 +203,12 @@ func (g *Group) refreshLows(lanes []int32) {
 
 // keeper serializes the calls that change the engine's lanes.
 type keeper struct {
-	relay.LaneKeeper
+	event.LaneKeeper
 	drainTimeout time.Duration
 	busy         chan struct{} // holds a token during a call
 }
 
-func (k *keeper) take(ctx context.Context, lanes []relay.TakenLane) error {
+func (k *keeper) take(ctx context.Context, lanes []event.TakenLane) error {
 	k.busy <- struct{}{}
 	defer func() { <-k.busy }()
 	return k.Take(ctx, lanes)

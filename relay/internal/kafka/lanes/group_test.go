@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/txn"
@@ -44,7 +44,7 @@ func controlDeleted(t *testing.T, p kafkatest.GroupEnv, remade bool) {
 						n++
 					} else {
 						require.NotContains(t, r.Failure.Hint, "--partitions 12", "advice for topics of events")
-						require.NotEqual(t, relay.ClassPermanent, r.Failure.Class)
+						require.NotEqual(t, event.ClassPermanent, r.Failure.Class)
 					}
 				}
 			}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
@@ -21,7 +21,7 @@ func TestLedger_OffsetIsTheOldestUnmarkedRecord(t *testing.T) {
 	o := offlineGroup(settings.Config{}, discard).Ownership
 	offset := func() int64 { return o.Offset(0).Offset }
 	require.EqualValues(t, -1, offset(), "the lane is not owned")
-	o.beginClaim([]relay.TakenLane{{Lane: 0}}, map[int32]control.Edge{0: {Offset: 40}})
+	o.beginClaim([]event.TakenLane{{Lane: 0}}, map[int32]control.Edge{0: {Offset: 40}})
 	require.EqualValues(t, 40, offset())
 	for _, at := range []int64{44, 41, 47} {
 		o.AddRecord(0, at)
@@ -42,7 +42,7 @@ func TestLedger_SkipsABindingRecordButNoProgress(t *testing.T) {
 		return g.Ownership.Offset(0).Offset
 	}
 	require.EqualValues(t, -1, skip(0), "the lane is not owned")
-	g.Ownership.beginClaim([]relay.TakenLane{{Lane: 0}}, map[int32]control.Edge{0: {Offset: 0}})
+	g.Ownership.beginClaim([]event.TakenLane{{Lane: 0}}, map[int32]control.Edge{0: {Offset: 0}})
 	require.EqualValues(t, 1, skip(0))
 	require.EqualValues(t, 1, skip(0), "it is skipped already")
 	require.EqualValues(t, 1, skip(2), "offset 1 may hold progress")
@@ -64,7 +64,7 @@ func TestLedger_InlineProgressIsBounded(t *testing.T) {
 		return o.AddInline(lists)
 	}
 	require.Zero(t, add(0), "the lane is not owned")
-	o.beginClaim([]relay.TakenLane{{Lane: 0}, {Lane: 1}}, nil)
+	o.beginClaim([]event.TakenLane{{Lane: 0}, {Lane: 1}}, nil)
 	o.member, o.lane(0).phase = control.Member{ID: "m", Generation: 1}, owned
 	require.Zero(t, add(0, 1), "lane 1 is still being claimed")
 	require.Empty(t, o.lane(0).ledger.inline, "all lanes take their list, or none does")

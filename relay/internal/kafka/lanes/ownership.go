@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 )
@@ -328,7 +328,7 @@ func (o *Ownership) beginTakeover(ctx context.Context) (attempt context.Context,
 }
 
 // beginClaim starts each lane's ledger at the end of its partition.
-func (o *Ownership) beginClaim(taken []relay.TakenLane, ends map[int32]control.Edge) {
+func (o *Ownership) beginClaim(taken []event.TakenLane, ends map[int32]control.Edge) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, t := range taken {

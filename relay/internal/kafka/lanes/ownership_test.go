@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 )
@@ -34,7 +34,7 @@ func TestOwnership_CommitsOnlyWithAMembershipThatOwnedTheLane(t *testing.T) {
 			client, lanes := fakeSession(first), []int32{0}
 			o.assign(&client, lanes)
 			o.beginTakeover(t.Context())
-			o.beginClaim([]relay.TakenLane{{Lane: 0}}, nil)
+			o.beginClaim([]event.TakenLane{{Lane: 0}}, nil)
 			o.endClaim(lanes, first, true)
 			o.endTakeover()
 

@@ -24,7 +24,7 @@ type Standbys struct {
 // repeatOffer spaces the rebalances of a failing relay whose lanes nobody takes. Each makes a running takeover start again.
 const repeatOffer = time.Minute
 
-// loadSource is a relay.LaneKeeper that reports on its work.
+// loadSource is a event.LaneKeeper that reports on its work.
 type loadSource interface {
 	Load() (marked, caughtUp uint64)
 	Attempts() *attempts.Counter

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -59,7 +59,7 @@ func (g *Group) prepare(ctx context.Context) error {
 		}
 		switch err = g.topic.ExplainForbidden(err); {
 		case g.waitsOut(err):
-		case err == nil || relay.AsSetup(err) != nil:
+		case err == nil || event.AsSetup(err) != nil:
 			return err
 		default:
 			g.log.Warn("cannot check the control topic yet", "topic", g.topic.Name, "error", g.explainWait(ctx, err))
@@ -102,7 +102,7 @@ func (g *Group) checkTransactions(ctx context.Context) error {
 	}
 	err := g.committer.reinitialize(ctx)
 	if errors.Is(err, kerr.InvalidTransactionTimeout) {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.delivery", Err: err,
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "relay.delivery", Err: err,
 			Reason: fmt.Sprintf("the transaction timeout of %s exceeds the brokers' transaction.max.timeout.ms", g.topic.Conn.Config.TransactionTimeout),
 			Fix:    "lower kafka.transaction.timeout.ms\nor raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once"}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -115,7 +115,7 @@ func (t *takeover) step(ctx context.Context, request func(context.Context) error
 // recover returns what previous owners have published and perhaps not marked, and where the lanes' partitions end. When it
 // returns, no transaction that another relay began can commit for these lanes. It leaves out the lanes whose leaders do
 // not answer, and then returns the others together with an error.
-func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []relay.TakenLane, ends map[int32]control.Edge, err error) {
+func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []event.TakenLane, ends map[int32]control.Edge, err error) {
 	if err := t.step(ctx, t.committer.reinitialize); err != nil {
 		return nil, nil, err
 	}
@@ -128,7 +128,7 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []relay.Ta
 		return err
 	})
 	lanes = slices.Sorted(maps.Keys(ends))
-	taken = make([]relay.TakenLane, len(lanes))
+	taken = make([]event.TakenLane, len(lanes))
 	ranges, damaged := make([]control.Range, len(lanes)), make([]error, len(lanes))
 	for i, lane := range lanes {
 		o := offsets[lane]
@@ -139,7 +139,7 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []relay.Ta
 		if err != nil {
 			damaged[i] = control.Unreadable(lane, "offset metadata", err)
 		}
-		taken[i] = relay.TakenLane{Lane: lane, Low: o.Metadata.Low, Sent: inline}
+		taken[i] = event.TakenLane{Lane: lane, Low: o.Metadata.Low, Sent: inline}
 		ranges[i] = control.Range{Lane: lane, From: max(o.Offset, 0), To: ends[lane].Offset, Visit: func(r *kgo.Record) {
 			rows, err := progress.Decode(r.Value)
 			// Without an offset the whole partition is read. That includes unreadable records which `postrider lanes reset`
@@ -154,12 +154,12 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []relay.Ta
 		return nil, nil, err
 	}
 	if err := errors.Join(damaged...); err != nil {
-		if setup := relay.AsSetup(err); setup != nil {
+		if setup := event.AsSetup(err); setup != nil {
 			t.fail(setup)
 		}
 		return nil, nil, err
 	}
-	var old []*[]relay.SentRow
+	var old []*[]event.SentRow
 	for i := range taken {
 		if offsets[taken[i].Lane].Lost() {
 			taken[i].Sent = t.topic.WithOwnEventIDs(taken[i].Sent)
@@ -221,7 +221,7 @@ func (t *takeover) fetchOffsets(ctx context.Context, lanes []int32, stable bool)
 
 // claim gives the lanes to the engine, which marks the recovered rows, and then commits their offsets under this relay's
 // name. Transactions wait for that, because if this relay died with one open, nobody would know whom to fence.
-func (t *takeover) claim(ctx context.Context, taken []relay.TakenLane, ends map[int32]control.Edge, m control.Member) error {
+func (t *takeover) claim(ctx context.Context, taken []event.TakenLane, ends map[int32]control.Edge, m control.Member) error {
 	if err := t.keeper.take(ctx, taken); err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/txn"
@@ -35,13 +35,13 @@ func leaveUnmarked(t *testing.T, seed string, o control.Options, times int) {
 	topic := kafkatest.NewTopic(t, seed, 1, nil)
 	s := openTx(t, seed, a, conn.Options{})
 	for n := range times {
-		var recs []relay.Record
+		var recs []event.Record
 		for lane := range o.Lanes {
 			r := kafkatest.Row(topic, fmt.Sprint("k", lane), fmt.Sprint(n, "-", lane), lane)
 			r.Row = kafkatest.LongRowID + r.Row // This forces a progress record.
 			// The second transaction's events have no ids of their own.
 			if n == 1 {
-				r.Event = relay.HashEvent(string(r.Row))
+				r.Event = event.HashEvent(string(r.Row))
 			}
 			recs = append(recs, r)
 		}
@@ -136,12 +136,12 @@ func TestTakeover_RecoversInlineProgress(t *testing.T) {
 		needsV2(t, a.Group)
 		topic := kafkatest.NewTopic(t, p.Seed, 2, nil)
 		s := openTx(t, p.Seed, a, conn.Options{})
-		want := map[relay.RowID]relay.SentRow{}
+		want := map[event.RowID]event.SentRow{}
 		for n := range 8 {
-			recs := []relay.Record{kafkatest.Row(topic, "k", fmt.Sprint(n), 0), kafkatest.Row(topic, "l", fmt.Sprint(n), 1)}
+			recs := []event.Record{kafkatest.Row(topic, "k", fmt.Sprint(n), 0), kafkatest.Row(topic, "l", fmt.Sprint(n), 1)}
 			results := kafkatest.RequireAcked(t, kafkatest.SendNow(t, s, recs...))
 			for i := range recs {
-				want[recs[i].Row] = relay.SentRow{Row: recs[i].Row, Event: recs[i].Event, Receipt: results[i].Receipt}
+				want[recs[i].Row] = event.SentRow{Row: recs[i].Row, Event: recs[i].Event, Receipt: results[i].Receipt}
 			}
 			if n%2 == 0 {
 				kafkatest.Mark(results)
@@ -160,7 +160,7 @@ func TestTakeover_RecoversInlineProgress(t *testing.T) {
 		kafkatest.Until(t, "b has both", func() bool { return second.owns(0) && second.owns(1) })
 		b.Lock()
 		defer b.Unlock()
-		got := map[relay.RowID]relay.SentRow{}
+		got := map[event.RowID]event.SentRow{}
 		for _, l := range b.Taken { // A takeover that is retried reports its rows again.
 			for _, sent := range l.Sent {
 				got[sent.Row] = sent
@@ -179,7 +179,7 @@ func TestTakeover_CompactionKeepsUnmarkedProgress(t *testing.T) {
 		o := control.Options{Outbox: kafkatest.GroupName(), Table: "t", Lanes: lanes, Flows: flows}
 		topic := kafkatest.NewTopic(t, seed, 1, nil)
 		all := kafkatest.NewOwners()
-		waiting := map[int32]relay.RowID{}
+		waiting := map[int32]event.RowID{}
 		for n := range runs {
 			k := kafkatest.NewKeeper(t, all, "a")
 			g := startGroup(t, seed, o, k, conn.Options{})
@@ -198,7 +198,7 @@ func TestTakeover_CompactionKeepsUnmarkedProgress(t *testing.T) {
 			for flow := range flows {
 				s := openFlow(t, seed, g.topic, g.Ownership, flow, conn.Options{})
 				for i := range 5 {
-					var recs []relay.Record
+					var recs []event.Record
 					for lane := int32(flow); lane < lanes; lane += flows {
 						recs = append(recs, kafkatest.Row(topic, fmt.Sprint(lane), fmt.Sprint(n, i), lane))
 						if i == 3 {
@@ -361,7 +361,7 @@ func TestTakeover_RefusesProgressOfANewerRelease(t *testing.T) {
 			c.leave(t, seed)
 			setup := startGroup(t, seed, o, kafkatest.NewKeeper(t, kafkatest.NewOwners(), "b"), conn.Options{}).Refusal(t)
 			require.Equal(t, c.want+"; if another program wrote to the control topic, "+control.HintReset, setup.Error())
-			require.Equal(t, relay.SetupConflict, setup.Kind)
+			require.Equal(t, event.SetupConflict, setup.Kind)
 		})
 	}
 }
@@ -378,11 +378,11 @@ func TestTakeover_RewoundOffsetsMarkNoRowOnItsIDAlone(t *testing.T) {
 	taken, err := recoverAll(t, b)
 	require.NoError(t, err)
 	require.Len(t, taken[0].Sent, 1)
-	require.Equal(t, relay.HashEvent("0-0"), taken[0].Sent[0].Event)
+	require.Equal(t, event.HashEvent("0-0"), taken[0].Sent[0].Event)
 }
 
 // recoverAll runs the first half of a takeover of every lane.
-func recoverAll(t *testing.T, g *Group) ([]relay.TakenLane, error) {
+func recoverAll(t *testing.T, g *Group) ([]event.TakenLane, error) {
 	taken, _, err := (&takeover{Group: g, stepTimeout: kafkatest.HangLimit}).recover(t.Context(), control.AllLanes(g.topic.Lanes))
 	return taken, err
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
@@ -28,7 +28,7 @@ func TestTenure_EndsWhenTheLaneIsLostAndRegainedDuringACommit(t *testing.T) {
 			defer g.Ownership.mu.Unlock()
 			g.Ownership.lane(progress.FirstLane).ledger = &ledger{} // Each takeover starts a new one.
 		})
-		_, err = term.Commit(t.Context(), []relay.Record{kafkatest.Record(topic, "k0", "1")}, []byte("1"))
+		_, err = term.Commit(t.Context(), []event.Record{kafkatest.Record(topic, "k0", "1")}, []byte("1"))
 		require.ErrorIs(t, err, cdc.ErrFenced)
 		kafkatest.RequireCheckpoint(t, term, "0")
 		kafkatest.RequireCommittedInOrder(t, seed, topic, 1, 1)

@@ -9,15 +9,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
-// unmarkedSource is a relay.LaneKeeper that reports the published rows which the table refuses to mark.
+// unmarkedSource is a event.LaneKeeper that reports the published rows which the table refuses to mark.
 type unmarkedSource interface {
-	Unmarked(lane int32) (rows []relay.SentRow, version uint64, saved func())
+	Unmarked(lane int32) (rows []event.SentRow, version uint64, saved func())
 	UnmarkedChanged() <-chan struct{}
 }
 
@@ -119,7 +119,7 @@ func (w *unmarkedWriter) plan(lane int32) (s laneSave, needed bool) {
 		return s, true // The next owner reads the committed progress, which this relay can no longer change.
 	}
 	if len(rows) > 0 { // A text id may not fit the metadata.
-		s.summary = progress.Unmarked{Events: len(rows), Oldest: relay.RowID(fmt.Sprintf("%.100s", rows[0].Row))}
+		s.summary = progress.Unmarked{Events: len(rows), Oldest: event.RowID(fmt.Sprintf("%.100s", rows[0].Row))}
 	}
 	for _, row := range rows {
 		s.records = append(s.records, progress.UnmarkedRecord(w.topic.Name, lane, row))

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
@@ -18,7 +18,7 @@ import (
 // rejectedWhileDraining is an engine whose table rejects the mark of one published row while a lane drains.
 type rejectedWhileDraining struct {
 	*kafkatest.Keeper
-	row     relay.SentRow
+	row     event.SentRow
 	drained atomic.Bool
 }
 
@@ -27,11 +27,11 @@ func (k *rejectedWhileDraining) Give(ctx context.Context, lanes []int32) {
 	k.drained.Store(true)
 }
 
-func (k *rejectedWhileDraining) Unmarked(int32) (rows []relay.SentRow, version uint64, saved func()) {
+func (k *rejectedWhileDraining) Unmarked(int32) (rows []event.SentRow, version uint64, saved func()) {
 	if !k.drained.Load() {
 		return nil, 0, func() {}
 	}
-	return []relay.SentRow{k.row}, 1, func() {}
+	return []event.SentRow{k.row}, 1, func() {}
 }
 
 // UnmarkedChanged never signals, because a handover must not depend on the background writer.
@@ -50,14 +50,14 @@ func TestFailedTakeoverPassesOnTheRowsThatItCouldNotMark(t *testing.T) {
 	})
 	engine := &rejectedWhileDraining{
 		Keeper: kafkatest.NewKeeper(t, kafkatest.NewOwners(), "a"),
-		row:    relay.SentRow{Row: "7", Event: relay.HashEvent("order-7"), Receipt: relay.Receipt{Topic: "orders", Partition: 1, Offset: 19}},
+		row:    event.SentRow{Row: "7", Event: event.HashEvent("order-7"), Receipt: event.Receipt{Topic: "orders", Partition: 1, Offset: 19}},
 	}
 	g := newGroup(t, cluster.ListenAddrs()[0], control.Options{Outbox: kafkatest.GroupName(), Relay: "a", Table: "t", Lanes: 1}, conn.Options{})
-	kafkatest.Join(t, func(ctx context.Context, _ relay.LaneKeeper) error { return g.Run(ctx, engine) }, engine.Keeper)
+	kafkatest.Join(t, func(ctx context.Context, _ event.LaneKeeper) error { return g.Run(ctx, engine) }, engine.Keeper)
 	kafkatest.Until(t, "the second takeover is complete", func() bool { return len(g.Ownership.inPhase(owned)) == 1 })
 
 	engine.Lock()
 	defer engine.Unlock()
 	require.Len(t, engine.Taken, 2)
-	require.Equal(t, []relay.SentRow{engine.row}, engine.Taken[1].Sent)
+	require.Equal(t, []event.SentRow{engine.row}, engine.Taken[1].Sent)
 }

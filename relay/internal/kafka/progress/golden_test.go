@@ -6,22 +6,22 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 )
 
 // The values in this file were recorded from a released relay. Other releases read them, so they must never change.
 
-var goldenRows = []relay.SentRow{
-	{Row: "1000", Event: 1, Receipt: relay.Receipt{Topic: "orders", Partition: 2, Offset: 300}},
-	{Row: "998", Event: 1<<63 + 5, Receipt: relay.Receipt{Topic: "users", Partition: 0, Offset: 1 << 40}},
-	{Row: "007", Event: 3, Receipt: relay.Receipt{Topic: "orders", Partition: 11, Offset: 0}},
+var goldenRows = []event.SentRow{
+	{Row: "1000", Event: 1, Receipt: event.Receipt{Topic: "orders", Partition: 2, Offset: 300}},
+	{Row: "998", Event: 1<<63 + 5, Receipt: event.Receipt{Topic: "users", Partition: 0, Offset: 1 << 40}},
+	{Row: "007", Event: 3, Receipt: event.Receipt{Topic: "orders", Partition: 11, Offset: 0}},
 }
 
 func TestRows_KeepTheirStoredFormat(t *testing.T) {
 	t.Parallel()
-	for stored, rows := range map[string][]relay.SentRow{
+	for stored, rows := range map[string][]event.SentRow{
 		"0102066f72646572730575736572730300d00f00000000000000010002ac02000380000000000000050100808080808020033030370000000000000003000b00": goldenRows,
 		"010000": nil,
 	} {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Held says that a parked or companion table has held rows, and for which outbox table.
@@ -13,7 +13,7 @@ type Held struct {
 	// At is the database's time, in microseconds since 1970. Only a companion's record has it.
 	At int64 `json:"at,omitempty"`
 	// Rows has digests of a few rows of the outbox table.
-	Rows map[relay.RowID]string `json:"rows,omitempty"`
+	Rows map[event.RowID]string `json:"rows,omitempty"`
 	// Storage changes when the outbox table is recreated, and also when it is rebuilt. Only a parked table's record has it.
 	Storage string `json:"storage,omitempty"`
 }

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 )
 
@@ -40,7 +40,7 @@ type Metadata struct {
 // Unmarked sums up the lane's UnmarkedRecords, for postrider status.
 type Unmarked struct {
 	Events int         `json:"events"`
-	Oldest relay.RowID `json:"oldest"`
+	Oldest event.RowID `json:"oldest"`
 }
 
 // Inline is the progress of a small transaction. It saves that transaction a round trip, and readers of committed records
@@ -51,7 +51,7 @@ type Inline struct {
 }
 
 // EncodeInline is Encode in base64.
-func EncodeInline(rows []relay.SentRow) string {
+func EncodeInline(rows []event.SentRow) string {
 	return base64.RawStdEncoding.EncodeToString(Encode(rows))
 }
 
@@ -70,7 +70,7 @@ func (m Metadata) Encode() string {
 }
 
 // Rows decodes the inline progress.
-func (m Metadata) Rows() (rows []relay.SentRow, err error) {
+func (m Metadata) Rows() (rows []event.SentRow, err error) {
 	if m.parseErr != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, m.parseErr)
 	}

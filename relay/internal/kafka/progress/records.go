@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // The checkpoint and the binding are records in the first lane. Unlike offsets, compacted records do not expire.
@@ -47,7 +47,7 @@ func SlotKey(flow, slot int, hasRows bool, part int) string {
 }
 
 // Record returns a progress record of a transaction.
-func Record(topic string, lane int32, key, transactionalID string, rows []relay.SentRow, at time.Time) kgo.Record {
+func Record(topic string, lane int32, key, transactionalID string, rows []event.SentRow, at time.Time) kgo.Record {
 	return kgo.Record{Topic: topic, Partition: lane, Timestamp: at, Key: []byte(key), Value: Encode(rows),
 		Headers: []kgo.RecordHeader{{Key: TransactionHeader, Value: []byte(transactionalID)}}}
 }
@@ -67,8 +67,8 @@ func BindingRecord(topic string, binding []byte) *kgo.Record {
 
 // UnmarkedRecord returns the record of one published row that the table refuses to mark. It is keyed by row and event, so
 // compaction, a delayed request or a former owner can only replace it with the same fact. It needs no transaction.
-func UnmarkedRecord(topic string, lane int32, row relay.SentRow) *kgo.Record {
-	return &kgo.Record{Topic: topic, Partition: lane, Key: fmt.Appendf(nil, "unmarked/%s/%x", row.Row, row.Event), Value: Encode([]relay.SentRow{row})}
+func UnmarkedRecord(topic string, lane int32, row event.SentRow) *kgo.Record {
+	return &kgo.Record{Topic: topic, Partition: lane, Key: fmt.Appendf(nil, "unmarked/%s/%x", row.Row, row.Event), Value: Encode([]event.SentRow{row})}
 }
 
 // Header returns the value of a record's header, or nil.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // The value of a progress record lists rows in this format. Numbers are unsigned varints, and a string follows its length.
@@ -31,7 +31,7 @@ const (
 )
 
 // Split divides rows so that each part encodes to at most limit bytes. There is always at least one part.
-func Split(rows []relay.SentRow, limit int) (parts [][]relay.SentRow) {
+func Split(rows []event.SentRow, limit int) (parts [][]event.SentRow) {
 	first, size := 0, 0
 	for i := range rows {
 		n := RowOverhead + len(rows[i].Row)
@@ -48,7 +48,7 @@ func Split(rows []relay.SentRow, limit int) (parts [][]relay.SentRow) {
 }
 
 // Encode returns the value of a progress record.
-func Encode(sent []relay.SentRow) []byte {
+func Encode(sent []event.SentRow) []byte {
 	topics := map[string]uint64{}
 	var names []string
 	for i := range sent {
@@ -108,7 +108,7 @@ var (
 )
 
 // Decode reverses Encode.
-func Decode(b []byte) (sent []relay.SentRow, err error) {
+func Decode(b []byte) (sent []event.SentRow, err error) {
 	switch {
 	case len(b) == 0 || b[0] == 0:
 		return nil, ErrCorrupt
@@ -122,12 +122,12 @@ func Decode(b []byte) (sent []relay.SentRow, err error) {
 	}
 	last := int64(0)
 	for range r.count() {
-		var s relay.SentRow
+		var s event.SentRow
 		if n := r.number(); n == 0 {
 			last += r.signed()
-			s.Row = relay.RowID(fmt.Sprint(last))
+			s.Row = event.RowID(fmt.Sprint(last))
 		} else {
-			s.Row = relay.RowID(r.text(n))
+			s.Row = event.RowID(r.text(n))
 		}
 		s.Event = r.hash()
 		topic := r.number()

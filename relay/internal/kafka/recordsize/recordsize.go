@@ -4,7 +4,7 @@ package recordsize
 import (
 	"math/bits"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Max applies where neither the topic nor max.request.size sets a lower limit. Brokers refuse requests over
@@ -20,7 +20,7 @@ const InBatch = 3
 
 // Of returns the exact size of the first record of a batch. Brokers compare this plus BatchOverhead with
 // max.message.bytes.
-func Of(r *relay.Record) int {
+func Of(r *event.Record) int {
 	n := 1 + 1 + 1 // attributes, timestamp delta, offset delta
 	n += nullable(r.Key) + nullable(r.Value) + varint(len(r.Headers))
 	for i := range r.Headers {

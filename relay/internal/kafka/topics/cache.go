@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 )
@@ -29,7 +29,7 @@ type Info struct {
 	MinISR      int            // 0 if it is unknown
 	Policy      string         // cleanup.policy; "" if it is unknown
 	ConfigErr   error          // why the settings are unknown; MaxBytes is then Kafka's default
-	Failure     *relay.Failure // why no record can be written
+	Failure     *event.Failure // why no record can be written
 
 	id        [16]byte
 	epoch     int64         // the Cache's, when the metadata was requested

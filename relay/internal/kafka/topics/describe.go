@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
@@ -86,7 +86,7 @@ func (c *Cache) layout(ctx context.Context, names []string) (map[string]*Info, e
 	return found, nil
 }
 
-func (c *Cache) topicFailure(name string, err error) *relay.Failure {
+func (c *Cache) topicFailure(name string, err error) *event.Failure {
 	f := c.conn.RequestFailure(name, err)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		f.Text = "topic " + name + ": does not exist"

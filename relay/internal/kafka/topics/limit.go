@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 )
 
@@ -33,16 +33,16 @@ func (c *Cache) Limit(t *Info) Limit {
 	return Limit{t.MaxBytes, "topic limit", "max.message.bytes", c.conn.Hint(hintRaise, t.Name)}
 }
 
-func (l Limit) exceeded(topic string, size int) *relay.Failure {
-	return &relay.Failure{
-		Class: relay.ClassPermanent, Code: kerr.MessageTooLarge.Message, Hint: strings.Replace(l.hint, "{size}", strconv.Itoa((size>>20+1)<<20+1024), 1),
+func (l Limit) exceeded(topic string, size int) *event.Failure {
+	return &event.Failure{
+		Class: event.ClassPermanent, Code: kerr.MessageTooLarge.Message, Hint: strings.Replace(l.hint, "{size}", strconv.Itoa((size>>20+1)<<20+1024), 1),
 		Text: fmt.Sprintf("topic %s: record is %d bytes, %s %d (%s)", topic, size, l.owner, l.Bytes, l.property),
 	}
 }
 
 // Rejection explains why a broker rejected a record that was alone in its batch. MESSAGE_TOO_LARGE names neither the size
 // nor the limit, and the limit may have been lowered since it was fetched.
-func (c *Cache) Rejection(t *Info, m *Message) *relay.Failure {
+func (c *Cache) Rejection(t *Info, m *Message) *event.Failure {
 	if !errors.Is(m.Result, kerr.MessageTooLarge) {
 		return c.conn.Failure(t.Name, m.Result)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 )
@@ -39,7 +39,7 @@ func NewBuilder(headers int) Builder {
 }
 
 // Fill makes m the message for a write's record at index.
-func (b *Builder) Fill(m *Message, r *relay.Record, index int, partition int32) {
+func (b *Builder) Fill(m *Message, r *event.Record, index int, partition int32) {
 	first := len(b.headers)
 	for _, h := range r.Headers {
 		b.headers = append(b.headers, kgo.RecordHeader{Key: h.Name, Value: h.Value})
@@ -60,6 +60,6 @@ func (m *Message) SetResult(err error) {
 }
 
 // Receipt is valid once the message is acknowledged.
-func (m *Message) Receipt() relay.Receipt {
-	return relay.Receipt{Topic: m.Record.Topic, Partition: m.Record.Partition, Offset: m.Record.Offset}
+func (m *Message) Receipt() event.Receipt {
+	return event.Receipt{Topic: m.Record.Topic, Partition: m.Record.Partition, Offset: m.Record.Offset}
 }

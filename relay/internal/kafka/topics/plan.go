@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 )
@@ -42,7 +42,7 @@ type Plan struct {
 
 // Plan fetches the metadata that the records need, in one request. busy is called once for each partition of their
 // topics, and keeps new records away from those whose earlier ones are not acknowledged yet.
-func (c *Cache) Plan(ctx context.Context, recs []relay.Record, busy func(Partition) bool) *Planner {
+func (c *Cache) Plan(ctx context.Context, recs []event.Record, busy func(Partition) bool) *Planner {
 	p := &Planner{cache: c, plans: map[string]*Plan{}}
 	var names []string
 	for i := range recs {
@@ -63,7 +63,7 @@ func (c *Cache) Plan(ctx context.Context, recs []relay.Record, busy func(Partiti
 		}
 		// This must follow busy: a sender marks a deleted topic as stale before it frees the partition.
 		if t.Failure == nil && c.conn.Stale(t.Name) != nil {
-			plan.Info = &Info{Name: t.Name, fetchedAt: t.fetchedAt, Failure: &relay.Failure{Class: relay.ClassUnavailable,
+			plan.Info = &Info{Name: t.Name, fetchedAt: t.fetchedAt, Failure: &event.Failure{Class: event.ClassUnavailable,
 				Code: kerr.UnknownTopicID.Message, Text: "topic " + t.Name + ": deleted and recreated; refreshing its metadata"}}
 		}
 		p.plans[t.Name] = plan
@@ -82,7 +82,7 @@ func (p *Planner) Topics() []string {
 
 // Place returns a record's partition, or why it cannot be sent. Call it for the records in order: once one has failed, the
 // later ones with its key are held back.
-func (p *Planner) Place(ctx context.Context, r *relay.Record) (*Plan, int32, *relay.Failure) {
+func (p *Planner) Place(ctx context.Context, r *event.Record) (*Plan, int32, *event.Failure) {
 	if p.last == nil || p.last.Info.Name != r.Topic {
 		p.last = p.plans[r.Topic]
 	}
@@ -99,7 +99,7 @@ func (p *Planner) Place(ctx context.Context, r *relay.Record) (*Plan, int32, *re
 }
 
 // place prefers the partition that the record names, and then that of its key.
-func (p *Planner) place(ctx context.Context, plan *Plan, r *relay.Record) (int32, *relay.Failure) {
+func (p *Planner) place(ctx context.Context, plan *Plan, r *event.Record) (int32, *event.Failure) {
 	if plan.Info.Failure != nil {
 		return 0, plan.Info.Failure
 	}
@@ -108,7 +108,7 @@ func (p *Planner) place(ctx context.Context, plan *Plan, r *relay.Record) (int32
 	}
 	switch {
 	case r.Key == nil && plan.Info.compacted():
-		return 0, &relay.Failure{Class: relay.ClassPermanent, Code: kerr.InvalidRecord.Message,
+		return 0, &event.Failure{Class: event.ClassPermanent, Code: kerr.InvalidRecord.Message,
 			Text: "topic " + r.Topic + ": the record has no key, and the topic is compacted (cleanup.policy)", Hint: "give the event a key, or route it to another topic"}
 	case r.Partition != nil:
 		n := *r.Partition
@@ -116,7 +116,7 @@ func (p *Planner) place(ctx context.Context, plan *Plan, r *relay.Record) (int32
 			p.recheck(ctx, plan)
 		}
 		if count := plan.Info.Partitions; n < 0 || n >= count {
-			return 0, &relay.Failure{Class: relay.ClassPermanent, Code: conn.CodePartitionOutOfRange,
+			return 0, &event.Failure{Class: event.ClassPermanent, Code: conn.CodePartitionOutOfRange,
 				Text: fmt.Sprintf("topic %s: partition %d does not exist, the topic has %d (0 to %d)", r.Topic, n, count, count-1),
 				Hint: "correct the route's partition, or add partitions, which moves the topic's keys and can reorder their events; then run postrider events retry EVENT_ID"}
 		}
@@ -130,7 +130,7 @@ func (p *Planner) place(ctx context.Context, plan *Plan, r *relay.Record) (int32
 
 // checkSize leaves the decision to the broker if compression may bring the record under the topic's limit, or if that
 // limit is only assumed.
-func (p *Planner) checkSize(ctx context.Context, plan *Plan, r *relay.Record) *relay.Failure {
+func (p *Planner) checkSize(ctx context.Context, plan *Plan, r *event.Record) *event.Failure {
 	size := recordsize.BatchOverhead + recordsize.Of(r)
 	if size <= plan.Limit.Bytes {
 		return nil
@@ -146,16 +146,16 @@ func (p *Planner) checkSize(ctx context.Context, plan *Plan, r *relay.Record) *r
 	return plan.Limit.exceeded(r.Topic, size)
 }
 
-func (p *Planner) failIfBusy(plan *Plan, partition int32) *relay.Failure {
+func (p *Planner) failIfBusy(plan *Plan, partition int32) *event.Failure {
 	if !plan.busy[partition] {
 		return nil
 	}
-	return &relay.Failure{Class: relay.ClassUnavailable, Code: relay.CodePartitionBusy, Hint: p.cache.conn.WaitHint(),
+	return &event.Failure{Class: event.ClassUnavailable, Code: event.CodePartitionBusy, Hint: p.cache.conn.WaitHint(),
 		Text: fmt.Sprintf("topic %s: partition %d has not yet acknowledged earlier records", plan.Info.Name, partition)}
 }
 
 // placeKeyless stays with one partition for keylessBatch, and then takes the next that is not busy.
-func (p *Planner) placeKeyless(plan *Plan, size int) (int32, *relay.Failure) {
+func (p *Planner) placeKeyless(plan *Plan, size int) (int32, *event.Failure) {
 	if plan.keyless >= 0 && plan.keylessBytes+size <= keylessBatch {
 		plan.keylessBytes += size
 		return int32(plan.keyless), nil

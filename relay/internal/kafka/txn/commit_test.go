@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
@@ -46,7 +46,7 @@ func endLost(t *testing.T, seed string, lanes laneMaker, mode kafkatest.Fault, t
 	g := lanes(t, seed, 2)
 	wire := kafkatest.NewKeyTap()
 	s := openTx(t, seed, g, conn.Options{Dial: wire.Dial, ResponseTimeout: 200 * time.Millisecond}, slices.Concat(kafkatest.ShortTimeouts, noTimeout)...)
-	batch := func(n int) (recs []relay.Record) {
+	batch := func(n int) (recs []event.Record) {
 		for i := range 4 {
 			r := kafkatest.Row(topic, fmt.Sprint("k", i), fmt.Sprint(n), int32(i%2))
 			if !rows {
@@ -70,7 +70,7 @@ func TestCommit_WarnsWhileTheOutcomeIsUnknown(t *testing.T) {
 	k := kafkatest.Cluster(t, kfake.SeedTopics(1, "a"))
 	seed, log := k.ListenAddrs()[0], &kafkatest.Log{}
 	s := openTx(t, seed, newLanes(t, seed, 1), conn.Options{ResponseTimeout: 400 * time.Millisecond, Logger: log.Logger()})
-	useEverySlot(t, s, func(int) []relay.Record { return []relay.Record{kafkatest.Row("a", "k", "0", 0)} })
+	useEverySlot(t, s, func(int) []event.Record { return []event.Record{kafkatest.Row("a", "k", "0", 0)} })
 	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.EndTxn}, Err: kerr.UnknownServerError, TopLevel: true, Count: 1})
 	denied := k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.TransactionalIDAuthorizationFailed, TopLevel: true, Count: -1})
 	written := make(chan *kafkatest.Write)
@@ -79,7 +79,7 @@ func TestCommit_WarnsWhileTheOutcomeIsUnknown(t *testing.T) {
 		return log.Has("level=WARN msg=\"cannot determine whether") && log.Has("--operation Write --operation Describe --transactional-id")
 	})
 	denied.Remove()
-	require.Equal(t, relay.ClassUnavailable, (<-written).Result(0).Failure.Class, "it was not committed")
+	require.Equal(t, event.ClassUnavailable, (<-written).Result(0).Failure.Class, "it was not committed")
 	kafkatest.Deliver(t, s, kafkatest.Row("a", "k", "1", 0))
 	require.Len(t, kafkatest.ReadCommitted(t, seed, "a")[0], Slots+1)
 }
@@ -164,8 +164,8 @@ func TestCommit_StartsAgainIfTheEpochHasChanged(t *testing.T) {
 	require.NoError(t, k.MoveTopicPartition("b", 0, 1))
 	seed := k.ListenAddrs()[0]
 	s := openTx(t, seed, newLanes(t, seed, 2), conn.Options{})
-	useEverySlot(t, s, func(int) []relay.Record {
-		return []relay.Record{kafkatest.Row("a", "k", "0", 0), kafkatest.Row("b", "k", "0", 1)}
+	useEverySlot(t, s, func(int) []event.Record {
+		return []event.Record{kafkatest.Row("a", "k", "0", 0), kafkatest.Row("b", "k", "0", 1)}
 	})
 	adm := kafkatest.Admin(t, seed)
 	end := func() int64 {

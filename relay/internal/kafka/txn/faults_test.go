@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
@@ -59,7 +59,7 @@ func losses(t *testing.T, seed string, lanes laneMaker, n uint64) {
 		return kafkatest.Fault(1 + random.IntN(4))
 	}}
 	s := openTx(t, seed, g, conn.Options{Dial: wire.Dial, ResponseTimeout: 150 * time.Millisecond}, kafkatest.ShortTimeouts...)
-	w := &lossWriter{g: g, next: make([]int, keys), receipts: map[relay.Receipt]string{}, rows: map[relay.RowID]relay.SentRow{}}
+	w := &lossWriter{g: g, next: make([]int, keys), receipts: map[event.Receipt]string{}, rows: map[event.RowID]event.SentRow{}}
 	choice := rand.New(rand.NewPCG(n, 8))
 	w.write(t, s, topic, numbers, choice)
 	mu.Lock()
@@ -77,7 +77,7 @@ func losses(t *testing.T, seed string, lanes laneMaker, n uint64) {
 	kafkatest.RequireCommittedInOrder(t, seed, topic, keys, numbers)
 	for p, held := range kafkatest.ReadCommitted(t, seed, topic) {
 		for _, r := range held {
-			require.Equal(t, string(r.Key)+" "+string(r.Value), w.receipts[relay.Receipt{Topic: topic, Partition: int32(p), Offset: r.Offset}])
+			require.Equal(t, string(r.Key)+" "+string(r.Value), w.receipts[event.Receipt{Topic: topic, Partition: int32(p), Offset: r.Offset}])
 		}
 	}
 	for _, records := range kafkatest.CommittedRecords(t, seed, g.topic.Name) {
@@ -96,9 +96,9 @@ func losses(t *testing.T, seed string, lanes laneMaker, n uint64) {
 }
 
 // listed returns the inline progress of the group's stable offsets.
-func listed(t *testing.T, g *fakeLanes) map[relay.RowID]relay.SentRow {
+func listed(t *testing.T, g *fakeLanes) map[event.RowID]event.SentRow {
 	t.Helper()
-	rows := map[relay.RowID]relay.SentRow{}
+	rows := map[event.RowID]event.SentRow{}
 	for _, o := range groupOffsets(t, g) {
 		sent, err := o.Metadata.Rows()
 		require.NoError(t, err)
@@ -113,8 +113,8 @@ func listed(t *testing.T, g *fakeLanes) map[relay.RowID]relay.SentRow {
 type lossWriter struct {
 	g        *fakeLanes
 	next     []int
-	receipts map[relay.Receipt]string
-	rows     map[relay.RowID]relay.SentRow
+	receipts map[event.Receipt]string
+	rows     map[event.RowID]event.SentRow
 }
 
 func (w *lossWriter) left(numbers int) bool {
@@ -127,7 +127,7 @@ func (w *lossWriter) left(numbers int) bool {
 }
 
 func (w *lossWriter) write(t *testing.T, s *Producer, topic string, numbers int, random *rand.Rand) {
-	var recs []relay.Record
+	var recs []event.Record
 	var of []int
 	for k, from := range w.next {
 		for n := from; n < min(numbers, from+random.IntN(4)); n++ {
@@ -140,7 +140,7 @@ func (w *lossWriter) write(t *testing.T, s *Producer, topic string, numbers int,
 		}
 	}
 	results := kafkatest.SendNow(t, s, recs...)
-	var there map[relay.RowID]relay.SentRow
+	var there map[event.RowID]event.SentRow
 	if w.g.useInline {
 		there = listed(t, w.g)
 	}
@@ -148,14 +148,14 @@ func (w *lossWriter) write(t *testing.T, s *Producer, topic string, numbers int,
 	for i, r := range results {
 		k := of[i]
 		if r.Failure != nil {
-			require.Equal(t, relay.ClassUnavailable, r.Failure.Class, "%v", r.Failure)
+			require.Equal(t, event.ClassUnavailable, r.Failure.Class, "%v", r.Failure)
 			stopped[k] = true
 			continue
 		}
 		require.False(t, stopped[k], "sent behind one that was not")
 		w.next[k]++
 		w.receipts[r.Receipt] = string(recs[i].Key) + " " + string(recs[i].Value)
-		w.rows[recs[i].Row] = relay.SentRow{Row: recs[i].Row, Event: recs[i].Event, Receipt: r.Receipt}
+		w.rows[recs[i].Row] = event.SentRow{Row: recs[i].Row, Event: recs[i].Event, Receipt: r.Receipt}
 		// The next owner must find each unmarked row: inline, or else in a record, which losses checks.
 		if there[recs[i].Row] == w.rows[recs[i].Row] {
 			delete(w.rows, recs[i].Row)
@@ -178,7 +178,7 @@ func TestProducer_NoDuplicatesWithTheBrokerKilled(t *testing.T) {
 	topic := kafkatest.NewTopic(t, seed, 4, nil)
 	g := newLanes(t, seed, 3)
 	s := openTx(t, seed, g, conn.Options{ResponseTimeout: 300 * time.Millisecond})
-	w := &lossWriter{g: g, next: make([]int, keys), receipts: map[relay.Receipt]string{}, rows: map[relay.RowID]relay.SentRow{}}
+	w := &lossWriter{g: g, next: make([]int, keys), receipts: map[event.Receipt]string{}, rows: map[event.RowID]event.SentRow{}}
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 4 {
 		killed := make(chan struct{})
@@ -212,7 +212,7 @@ func TestProducer_NoDuplicatesWithTheBrokerKilled(t *testing.T) {
 			key := string(r.Key)
 			require.Equal(t, fmt.Sprint(there[key]), string(r.Value), "key %s", key)
 			there[key]++
-			require.Equal(t, key+" "+string(r.Value), w.receipts[relay.Receipt{Topic: topic, Partition: int32(p), Offset: r.Offset}])
+			require.Equal(t, key+" "+string(r.Value), w.receipts[event.Receipt{Topic: topic, Partition: int32(p), Offset: r.Offset}])
 		}
 	}
 	for k, n := range w.next {

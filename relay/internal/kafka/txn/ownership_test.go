@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
@@ -51,7 +51,7 @@ func TestOwnership_LaneLostBeforeTheRecordsIsFenced(t *testing.T) {
 				return control.ErrNotOwner
 			}
 		})
-		require.Equal(t, relay.ClassFenced, kafkatest.SendNow(t, s, kafkatest.Row(topic, "k", "0", 0))[0].Failure.Class)
+		require.Equal(t, event.ClassFenced, kafkatest.SendNow(t, s, kafkatest.Row(topic, "k", "0", 0))[0].Failure.Class)
 	})
 }
 
@@ -73,7 +73,7 @@ func TestOwnership_LaneLostBeforeTheOffsetsIsFenced(t *testing.T) {
 				}
 			})
 			results := kafkatest.SendNow(t, s, kafkatest.Row(topic, "a", "mine", 0), kafkatest.Row(topic, "b", "lost", 1), kafkatest.Row(topic, "c", "mine", 0))
-			require.Equal(t, relay.ClassFenced, results[1].Failure.Class)
+			require.Equal(t, event.ClassFenced, results[1].Failure.Class)
 			require.Nil(t, results[0].Failure)
 			require.Nil(t, results[2].Failure)
 			kafkatest.Mark(results)
@@ -83,7 +83,7 @@ func TestOwnership_LaneLostBeforeTheOffsetsIsFenced(t *testing.T) {
 			}
 			require.Equal(t, []string{"mine", "mine"}, there)
 			require.Empty(t, kafkatest.CommittedRecords(t, seed, g.topic.Name)[1])
-			require.Equal(t, relay.ClassFenced, kafkatest.SendNow(t, s, kafkatest.Row(topic, "b", "still", 1))[0].Failure.Class)
+			require.Equal(t, event.ClassFenced, kafkatest.SendNow(t, s, kafkatest.Row(topic, "b", "still", 1))[0].Failure.Class)
 		})
 	})
 }
@@ -122,7 +122,7 @@ func TestOwnership_RejectedMemberIsReportedAndRetried(t *testing.T) {
 				g.member = control.Member{ID: "nobody", Generation: generation}
 				g.onRejected = func() { g.set(func() { g.foreign[0] = true }) }
 			})
-			require.Equal(t, relay.ClassFenced, kafkatest.SendNow(t, s, kafkatest.Row(topic, "k", "never", 0))[0].Failure.Class)
+			require.Equal(t, event.ClassFenced, kafkatest.SendNow(t, s, kafkatest.Row(topic, "k", "never", 0))[0].Failure.Class)
 			kafkatest.RequireCommittedInOrder(t, seed, topic, 1, 3)
 			require.Empty(t, g.ledgers[0].records, "aborted transactions do not hold the offset back")
 			require.Empty(t, g.ledgers[0].inline)
@@ -139,7 +139,7 @@ func TestOwnership_EndlessRebalanceFailsAsUnavailable(t *testing.T) {
 	g.set(func() { g.member = control.Member{ID: "nobody", Generation: 5} })
 	kafkatest.Until(t, "the rebalance is reported", func() bool { // On a busy machine, the write can time out first.
 		f := kafkatest.SendNow(t, s, kafkatest.Row("t", "k", "v", 0))[0].Failure
-		require.Equal(t, relay.ClassUnavailable, f.Class)
+		require.Equal(t, event.ClassUnavailable, f.Class)
 		return strings.Contains(f.Text, "the group is rebalancing")
 	})
 	require.Empty(t, kafkatest.ReadCommitted(t, seed, "t")[0])

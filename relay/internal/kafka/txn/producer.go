@@ -21,7 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -55,7 +55,7 @@ type Ledger interface {
 	DisableInline()
 }
 
-// Producer is the relay.Sink of one flow.
+// Producer is the event.Sink of one flow.
 type Producer struct {
 	conn    *conn.Conn // No record goes through its shared client.
 	cache   *topics.Cache
@@ -85,7 +85,7 @@ type Producer struct {
 	closed  bool
 }
 
-var _ relay.Sink = (*Producer)(nil)
+var _ event.Sink = (*Producer)(nil)
 
 // New connects to nothing yet. The Producer closes c. The flows of one relay need different numbers.
 func New(c *conn.Conn, cache *topics.Cache, topic *control.Topic, lanes Lanes, flow int) *Producer {
@@ -107,7 +107,7 @@ func New(c *conn.Conn, cache *topics.Cache, topic *control.Topic, lanes Lanes, f
 func (p *Producer) ShareKeys() { p.sharesKeys.Store(true) }
 
 // Write is kafka.Transactions.Write.
-func (p *Producer) Write(ctx context.Context, recs []relay.Record, report func(i int, r relay.Result)) {
+func (p *Producer) Write(ctx context.Context, recs []event.Record, report func(i int, r event.Result)) {
 	if p.sharesKeys.Load() {
 		p.cache.Expire()
 	}

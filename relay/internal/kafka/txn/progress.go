@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -47,21 +47,21 @@ func (x *transaction) addInline() bool {
 }
 
 // rows returns the progress of each lane, once the messages are acknowledged.
-func (x *transaction) rows() map[int32][]relay.SentRow {
+func (x *transaction) rows() map[int32][]event.SentRow {
 	counts := make(map[int32]int, len(x.rowLanes))
 	for n := range x.messages {
 		if r := &x.recs[x.messages[n].Index]; r.Row != "" {
 			counts[r.Lane]++
 		}
 	}
-	rows := make(map[int32][]relay.SentRow, len(x.rowLanes))
+	rows := make(map[int32][]event.SentRow, len(x.rowLanes))
 	for lane, n := range counts {
-		rows[lane] = make([]relay.SentRow, 0, n)
+		rows[lane] = make([]event.SentRow, 0, n)
 	}
 	for n := range x.messages {
 		m := &x.messages[n]
 		if r := &x.recs[m.Index]; r.Row != "" {
-			rows[r.Lane] = append(rows[r.Lane], relay.SentRow{Row: r.Row, Event: r.Event, Receipt: m.Receipt()})
+			rows[r.Lane] = append(rows[r.Lane], event.SentRow{Row: r.Row, Event: r.Event, Receipt: m.Receipt()})
 		}
 	}
 	return rows
@@ -152,7 +152,7 @@ func (x *transaction) onMarked() func() {
 		x.free <- x.slot
 		return nil
 	}
-	records := make([]relay.Receipt, len(x.records))
+	records := make([]event.Receipt, len(x.records))
 	for n := range x.records {
 		records[n] = x.records[n].Receipt()
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
@@ -25,10 +25,10 @@ func TestProgress_IsSplitOverSeveralRecords(t *testing.T) {
 		g := newLanes(t, seed, 2)
 		s := openTx(t, seed, g, conn.Options{})
 		long := strings.Repeat("r", 200)
-		var recs []relay.Record
+		var recs []event.Record
 		for i := range 3000 {
 			r := kafkatest.Row(topic, fmt.Sprint("k", i%7), fmt.Sprint(i), 1)
-			r.Row = relay.RowID(fmt.Sprint(long, i))
+			r.Row = event.RowID(fmt.Sprint(long, i))
 			recs = append(recs, r)
 		}
 		results := kafkatest.RequireAcked(t, kafkatest.SendNow(t, s, recs...))
@@ -89,7 +89,7 @@ func TestProgress_UnmarkedTransactionsAreBounded(t *testing.T) {
 		topic := kafkatest.NewTopic(t, seed, 1, nil)
 		g := newLanes(t, seed, 1)
 		s := openTx(t, seed, g, conn.Options{})
-		var open [][]relay.Result
+		var open [][]event.Result
 		for n := range Slots {
 			open = append(open, kafkatest.RequireAcked(t, kafkatest.SendNow(t, s, kafkatest.Row(topic, "k", fmt.Sprint(n), 0), kafkatest.Row(topic, "l", fmt.Sprint(n), 0))))
 		}
@@ -105,7 +105,7 @@ func TestProgress_UnmarkedTransactionsAreBounded(t *testing.T) {
 
 		open[0][0].Marked()
 		require.Equal(t, first, g.Offset(0).Offset, "one of two rows is marked")
-		sent := make(chan []relay.Result)
+		sent := make(chan []event.Result)
 		go func() {
 			sent <- kafkatest.SendNow(t, s, kafkatest.Row(topic, "k", fmt.Sprint(Slots), 0), kafkatest.Row(topic, "l", fmt.Sprint(Slots), 0))
 		}()

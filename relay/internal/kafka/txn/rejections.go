@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -62,11 +62,11 @@ func (w *write) reportErrors(x *transaction) (suspects []int, shrunk bool) {
 }
 
 // unanswered is the failure of a partition whose round was given up.
-func (x *transaction) unanswered(q *queue) *relay.Failure {
+func (x *transaction) unanswered(q *queue) *event.Failure {
 	if x.conn.LoweredLimit() != x.loweredLimit {
 		return x.conn.RequestFailure(q.to.Topic, kgo.ErrClientClosed)
 	}
-	return &relay.Failure{Class: relay.ClassUnavailable, Code: kerr.RequestTimedOut.Message, Hint: x.conn.WaitHint(),
+	return &event.Failure{Class: event.ClassUnavailable, Code: kerr.RequestTimedOut.Message, Hint: x.conn.WaitHint(),
 		Text: fmt.Sprintf("topic %s: partition %d did not respond within %s", q.to.Topic, q.to.Number, x.waited)}
 }
 
@@ -87,7 +87,7 @@ func (w *write) shrinkBatches(batch []*message) {
 }
 
 // fail reports the unreported records that match, and holds back the later ones of their keys.
-func (w *write) fail(f *relay.Failure, matches func(i int) bool) {
+func (w *write) fail(f *event.Failure, matches func(i int) bool) {
 	var holds topics.Holds
 	for _, i := range w.pending {
 		if w.reported[i] {
@@ -101,14 +101,14 @@ func (w *write) fail(f *relay.Failure, matches func(i int) bool) {
 			failure = conn.Held(r.Topic)
 		}
 		holds.Add(r, failure)
-		w.report(i, relay.Result{Failure: failure})
+		w.report(i, event.Result{Failure: failure})
 	}
 	w.madeProgress()
 }
 
 // failPartition reports all of the write's records for a partition. That includes those which a probe has left out, because
 // they would otherwise overtake the ones in it.
-func (w *write) failPartition(q *queue, f *relay.Failure) {
+func (w *write) failPartition(q *queue, f *event.Failure) {
 	w.fail(f, func(i int) bool { return w.recs[i].Topic == q.to.Topic && w.places[i].partition == q.to.Number })
 }
 
@@ -140,7 +140,7 @@ func (w *write) bisect(s *slot, suspects []int) {
 // postpone reports the suspects as unsent.
 func (w *write) postpone(suspects []int) {
 	slices.Sort(suspects)
-	w.fail(&relay.Failure{Class: relay.ClassUnavailable, Code: conn.CodeSuspect, Text: "a batch was rejected; still isolating the records that caused it"},
+	w.fail(&event.Failure{Class: event.ClassUnavailable, Code: conn.CodeSuspect, Text: "a batch was rejected; still isolating the records that caused it"},
 		func(i int) bool {
 			_, suspect := slices.BinarySearch(suspects, i)
 			return suspect

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -33,7 +33,7 @@ func TestRejections_AreIsolatedByBisection(t *testing.T) {
 			kafkatest.RejectPoison(k)
 			g := newLanes(t, seed, 4)
 			s := openTx(t, seed, g, conn.Options{ResponseTimeout: time.Minute})
-			var recs []relay.Record
+			var recs []event.Record
 			for i := range c.records {
 				recs = append(recs, kafkatest.Row(topic, fmt.Sprintf("k%d", i%40), fmt.Sprintf("v%06d", i), int32(i%4)))
 			}
@@ -47,10 +47,10 @@ func TestRejections_AreIsolatedByBisection(t *testing.T) {
 				key := string(recs[i].Key)
 				switch {
 				case bad[key]:
-					require.Equal(t, relay.ClassHeld, r.Failure.Class, "record %d", i)
+					require.Equal(t, event.ClassHeld, r.Failure.Class, "record %d", i)
 				case poisoned[i]:
 					bad[key] = true
-					require.Equal(t, relay.ClassPermanent, r.Failure.Class)
+					require.Equal(t, event.ClassPermanent, r.Failure.Class)
 					require.Equal(t, "INVALID_RECORD", r.Failure.Code)
 				default:
 					require.Nil(t, r.Failure, "record %d: %v", i, r.Failure)
@@ -87,7 +87,7 @@ func TestRejections_FollowALoweredSizeLimit(t *testing.T) {
 		kafkatest.SetTopicConfig(t, seed, topic, "max.message.bytes", "1000")
 		kafkatest.AwaitSizeLimit(t, seed, topic, 1000)
 		before := len(kafkatest.ReadCommitted(t, seed, topic)[0]) // This includes the probes.
-		var recs []relay.Record
+		var recs []event.Record
 		for i := range 30 {
 			recs = append(recs, kafkatest.Row(topic, fmt.Sprint("k", i), fmt.Sprintf("%s-%02d", small, i), int32(i%2)))
 		}
@@ -100,7 +100,7 @@ func TestRejections_FollowALoweredSizeLimit(t *testing.T) {
 				require.Equal(t, "MESSAGE_TOO_LARGE", r.Failure.Code)
 				require.Contains(t, r.Failure.Text, "topic limit 1000 (max.message.bytes)")
 			case 9:
-				require.Equal(t, relay.ClassHeld, r.Failure.Class)
+				require.Equal(t, event.ClassHeld, r.Failure.Class)
 			default:
 				require.Nil(t, r.Failure, "record %d: %v", i, r.Failure)
 			}
@@ -112,15 +112,15 @@ func TestRejections_FollowALoweredSizeLimit(t *testing.T) {
 
 func TestRejections_OfATopicFailOnlyItsRecords(t *testing.T) {
 	t.Parallel()
-	for err, class := range map[*kerr.Error]relay.Class{
-		kerr.TopicAuthorizationFailed: relay.ClassUnavailable,
-		kerr.UnknownTopicOrPartition:  relay.ClassPermanent,
-		kerr.UnknownTopicID:           relay.ClassUnavailable,
-		kerr.InvalidTimestamp:         relay.ClassUnavailable,
-		kerr.PolicyViolation:          relay.ClassUnavailable,
-		kerr.InvalidRequest:           relay.ClassUnavailable,
-		kerr.InvalidRecord:            relay.ClassPermanent,
-		kerr.UnknownServerError:       relay.ClassRetriable,
+	for err, class := range map[*kerr.Error]event.Class{
+		kerr.TopicAuthorizationFailed: event.ClassUnavailable,
+		kerr.UnknownTopicOrPartition:  event.ClassPermanent,
+		kerr.UnknownTopicID:           event.ClassUnavailable,
+		kerr.InvalidTimestamp:         event.ClassUnavailable,
+		kerr.PolicyViolation:          event.ClassUnavailable,
+		kerr.InvalidRequest:           event.ClassUnavailable,
+		kerr.InvalidRecord:            event.ClassPermanent,
+		kerr.UnknownServerError:       event.ClassRetriable,
 	} {
 		t.Run(err.Message, func(t *testing.T) {
 			t.Parallel()
@@ -136,7 +136,7 @@ func TestRejections_OfATopicFailOnlyItsRecords(t *testing.T) {
 			require.Nil(t, results[1].Failure)
 			kafkatest.Mark(results)
 			require.Equal(t, []string{"0", "1"}, kafkatest.Values(kafkatest.ReadCommitted(t, seed, "good")[0]))
-			if class != relay.ClassPermanent || err == kerr.InvalidRecord {
+			if class != event.ClassPermanent || err == kerr.InvalidRecord {
 				kafkatest.Deliver(t, s, kafkatest.Row("bad", "a", "1", 0), kafkatest.Row("good", "a", "2", 1))
 				require.Equal(t, []string{"0", "1"}, kafkatest.Values(kafkatest.ReadCommitted(t, seed, "bad")[0]))
 			}

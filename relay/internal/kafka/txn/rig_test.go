@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
@@ -217,12 +217,12 @@ func openFlow(t testing.TB, seed string, topic *control.Topic, lanes Lanes, o co
 
 // useEverySlot commits a transaction in each slot, so that all have a client and an id. A slot stays busy until its
 // records are marked. If a partition is slow, a batch takes two transactions, so the slots can run out before the batches.
-func useEverySlot(t *testing.T, s relay.Sink, records func(n int) []relay.Record) {
+func useEverySlot(t *testing.T, s event.Sink, records func(n int) []event.Record) {
 	t.Helper()
-	var unmarked []relay.Result
+	var unmarked []event.Result
 	commits := 0
 	for n := range Slots {
-		kafkatest.SendUntilAcked(t, s, records(n), func(sent []relay.Result) {
+		kafkatest.SendUntilAcked(t, s, records(n), func(sent []event.Result) {
 			unmarked = append(unmarked, sent...)
 			if commits++; commits >= Slots {
 				kafkatest.Mark(unmarked)

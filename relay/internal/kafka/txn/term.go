@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
@@ -39,7 +39,7 @@ func (t *term) Checkpoint(ctx context.Context) ([]byte, error) {
 	return checkpoint, nil
 }
 
-func (t *term) Commit(ctx context.Context, records []relay.Record, checkpoint []byte) ([]relay.Result, error) {
+func (t *term) Commit(ctx context.Context, records []event.Record, checkpoint []byte) ([]event.Result, error) {
 	select {
 	case t.turn <- struct{}{}:
 		defer func() { <-t.turn }()
@@ -48,8 +48,8 @@ func (t *term) Commit(ctx context.Context, records []relay.Record, checkpoint []
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	results := make([]relay.Result, len(records))
-	w := t.newWrite(records, func(i int, r relay.Result) { results[i] = r })
+	results := make([]event.Result, len(records))
+	w := t.newWrite(records, func(i int, r event.Result) { results[i] = r })
 	t.setCurrent(w)
 	defer t.setCurrent(nil)
 	w.plan(ctx)
@@ -79,7 +79,7 @@ func (t *term) send(ctx context.Context, w *write, s *slot, checkpoint []byte) e
 		case committed:
 			x.allResponded()
 			for n := range x.messages {
-				w.callback(x.messages[n].Index, relay.Result{Receipt: x.messages[n].Receipt()})
+				w.callback(x.messages[n].Index, event.Result{Receipt: x.messages[n].Receipt()})
 			}
 			t.tenure.Skip(x.records[0].Record.Offset)
 			return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/tests/delay"
@@ -54,7 +54,7 @@ func (f *v1Flow) send(t *testing.T, value string, commit bool, midway func()) {
 	if commit {
 		kafkatest.Mark(kafkatest.RequireAcked(t, results))
 	} else {
-		require.Equal(t, relay.ClassFenced, results[0].Failure.Class)
+		require.Equal(t, event.ClassFenced, results[0].Failure.Class)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -19,8 +19,8 @@ import (
 // record out. The records that remain are committed together, in one transaction.
 type write struct {
 	*Producer
-	recs     []relay.Record
-	callback func(int, relay.Result)
+	recs     []event.Record
+	callback func(int, event.Result)
 
 	places         []place // by record
 	reported       []bool  // by record
@@ -46,7 +46,7 @@ var (
 	errRebalancing   = errors.New("the group is rebalancing")
 )
 
-func (p *Producer) newWrite(recs []relay.Record, callback func(int, relay.Result)) *write {
+func (p *Producer) newWrite(recs []event.Record, callback func(int, event.Result)) *write {
 	w := &write{Producer: p, recs: recs, callback: callback, places: make([]place, len(recs)), reported: make([]bool, len(recs))}
 	w.unreported.Store(int64(len(recs)))
 	return w
@@ -87,7 +87,7 @@ func (w *write) plan(ctx context.Context) {
 	for i := range w.recs {
 		plan, partition, failure := planner.Place(ctx, &w.recs[i])
 		if failure != nil {
-			w.report(i, relay.Result{Failure: failure})
+			w.report(i, event.Result{Failure: failure})
 			continue
 		}
 		w.places[i], w.pending = place{plan, partition}, append(w.pending, i)
@@ -97,7 +97,7 @@ func (w *write) plan(ctx context.Context) {
 	w.topics = planner.Topics()
 }
 
-func (w *write) report(i int, r relay.Result) {
+func (w *write) report(i int, r event.Result) {
 	w.reported[i] = true
 	w.unreported.Add(-1)
 	if w.conn.Hold(1) { // Nothing is reported after Close.
@@ -106,10 +106,10 @@ func (w *write) report(i int, r relay.Result) {
 	}
 }
 
-func (w *write) failAll(f *relay.Failure) {
+func (w *write) failAll(f *event.Failure) {
 	for i := range w.reported {
 		if !w.reported[i] {
-			w.report(i, relay.Result{Failure: f})
+			w.report(i, event.Result{Failure: f})
 		}
 	}
 	w.pending = nil
@@ -177,7 +177,7 @@ func (w *write) dropUnowned() {
 			owned[r.Lane] = own
 		}
 		if !own {
-			w.report(i, relay.Result{Failure: &relay.Failure{Class: relay.ClassFenced, Code: conn.CodeFenced,
+			w.report(i, event.Result{Failure: &event.Failure{Class: event.ClassFenced, Code: conn.CodeFenced,
 				Text: fmt.Sprintf("lane %d was reassigned to another relay", r.Lane)}})
 		}
 	}
@@ -185,10 +185,10 @@ func (w *write) dropUnowned() {
 }
 
 // giveUpFor returns the failure for all remaining records if another transaction would not help, and otherwise nil.
-func (w *write) giveUpFor(err error) *relay.Failure {
+func (w *write) giveUpFor(err error) *event.Failure {
 	w.control.NoticeError(err)
 	f := w.failure(err)
-	if at, _ := w.lastProgress(); f.Class == relay.ClassRelay || time.Since(at) > w.conn.Stretch(5*w.conn.Options.ResponseTimeout) {
+	if at, _ := w.lastProgress(); f.Class == event.ClassRelay || time.Since(at) > w.conn.Stretch(5*w.conn.Options.ResponseTimeout) {
 		return f
 	}
 	return nil
@@ -199,7 +199,7 @@ func (w *write) reportCommitted(x *transaction) {
 	marked := x.onMarked()
 	for n := range x.messages {
 		m := &x.messages[n]
-		r := relay.Result{Receipt: m.Receipt()}
+		r := event.Result{Receipt: m.Receipt()}
 		if w.recs[m.Index].Row != "" {
 			r.Marked = marked
 		}
@@ -209,18 +209,18 @@ func (w *write) reportCommitted(x *transaction) {
 }
 
 // failure describes an error of a whole transaction, which is never the fault of one record.
-func (p *Producer) failure(err error) *relay.Failure {
+func (p *Producer) failure(err error) *event.Failure {
 	f := p.conn.Failure(p.control.Name, err)
 	switch {
 	case conn.IsTopicGone(err):
-		f.Class, f.Grace = relay.ClassUnavailable, 0
+		f.Class, f.Grace = event.ClassUnavailable, 0
 		f.Hint = "the control topic was deleted; the relays automatically recreate it with one partition per lane and reassign the lanes"
 	case conn.IsForbidden(err):
-		f.Class, f.Hint = relay.ClassRelay, p.control.GrantHint(err)
+		f.Class, f.Hint = event.ClassRelay, p.control.GrantHint(err)
 	case errors.Is(err, errRebalancing):
-		f.Class, f.Hint = relay.ClassUnavailable, "the lanes are reassigned automatically"
-	case f.Class == relay.ClassPermanent, f.Class == relay.ClassRetriable:
-		f.Class, f.Grace = relay.ClassUnavailable, 0
+		f.Class, f.Hint = event.ClassUnavailable, "the lanes are reassigned automatically"
+	case f.Class == event.ClassPermanent, f.Class == event.ClassRetriable:
+		f.Class, f.Grace = event.ClassUnavailable, 0
 	}
 	f.Text = fmt.Sprintf("transaction of %s: %s", p.control.Name, err)
 	return f

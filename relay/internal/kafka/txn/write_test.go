@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
@@ -23,7 +23,7 @@ func TestSink_ConformanceWithTransactions(t *testing.T) {
 	t.Parallel()
 	kafkatest.EachBroker(t, func(t *testing.T, seed string) {
 		h := kafkatest.Harness(seed)
-		h.Open = func(t *testing.T, wait time.Duration) relay.Sink {
+		h.Open = func(t *testing.T, wait time.Duration) event.Sink {
 			return kafkatest.Marking{Sink: openTx(t, seed, newLanes(t, seed, 3), conn.Options{ResponseTimeout: wait})}
 		}
 		h.Read = func(t *testing.T, topic string) [][]relaytest.SinkRecord {
@@ -39,10 +39,10 @@ func TestWrite_CommitsRecordsProgressAndOffsetsTogether(t *testing.T) {
 		a, b := kafkatest.NewTopic(t, seed, 3, nil), kafkatest.NewTopic(t, seed, 1, nil)
 		g := newLanes(t, seed, 4)
 		s := openTx(t, seed, g, conn.Options{})
-		var want []relay.Record
-		var got []relay.Result
+		var want []event.Record
+		var got []event.Result
 		for n := range 5 {
-			var recs []relay.Record
+			var recs []event.Record
 			for i := range 40 {
 				topic := a
 				if i%4 == 0 {
@@ -54,16 +54,16 @@ func TestWrite_CommitsRecordsProgressAndOffsetsTogether(t *testing.T) {
 			kafkatest.Mark(results)
 			want, got = append(want, recs...), append(got, results...)
 		}
-		there := map[relay.Receipt]string{}
+		there := map[event.Receipt]string{}
 		for _, topic := range []string{a, b} {
 			for p, held := range kafkatest.ReadCommitted(t, seed, topic) {
 				for _, r := range held {
-					there[relay.Receipt{Topic: topic, Partition: int32(p), Offset: r.Offset}] = string(r.Value)
+					there[event.Receipt{Topic: topic, Partition: int32(p), Offset: r.Offset}] = string(r.Value)
 				}
 			}
 		}
 		require.Len(t, there, len(want))
-		stored := map[relay.RowID]relay.SentRow{}
+		stored := map[event.RowID]event.SentRow{}
 		for _, records := range kafkatest.CommittedRecords(t, seed, g.topic.Name) {
 			for _, r := range records {
 				rows, err := progress.Decode(r.Value)
@@ -77,7 +77,7 @@ func TestWrite_CommitsRecordsProgressAndOffsetsTogether(t *testing.T) {
 		}
 		for i := range want {
 			require.Equal(t, string(want[i].Value), there[got[i].Receipt])
-			require.Equal(t, relay.SentRow{Row: want[i].Row, Event: want[i].Event, Receipt: got[i].Receipt}, stored[want[i].Row])
+			require.Equal(t, event.SentRow{Row: want[i].Row, Event: want[i].Event, Receipt: got[i].Receipt}, stored[want[i].Row])
 		}
 		offsets := groupOffsets(t, g)
 		require.Len(t, offsets, 3)
@@ -102,7 +102,7 @@ func TestWrite_AbortedRecordsAreVisibleOnlyToUncommittedReaders(t *testing.T) {
 		})
 		results := kafkatest.SendNow(t, s, kafkatest.Row(topic, "k", "1", 0), kafkatest.Row(topic, "l", "1", 1))
 		require.Nil(t, results[0].Failure)
-		require.Equal(t, relay.ClassFenced, results[1].Failure.Class)
+		require.Equal(t, event.ClassFenced, results[1].Failure.Class)
 		kafkatest.Mark(results)
 		require.Equal(t, []string{"0", "0", "1"}, kafkatest.Values(kafkatest.ReadCommitted(t, seed, topic)[0]), "the other lane's event is its new owner's to send")
 		var all []string
@@ -122,11 +122,11 @@ func TestWrite_ResumesAfterAnOutage(t *testing.T) {
 		wire := kafkatest.NewLink()
 		wire.Set(kafkatest.LinkCut, "")
 		s := openTx(t, seed, g, conn.Options{Dial: wire.Dial, ResponseTimeout: 200 * time.Millisecond}, kafkatest.ShortTimeouts...)
-		recs := func(n int) []relay.Record {
-			return []relay.Record{kafkatest.Row(topic, "a", fmt.Sprint(n), 0), kafkatest.Row(topic, "b", fmt.Sprint(n), 1)}
+		recs := func(n int) []event.Record {
+			return []event.Record{kafkatest.Row(topic, "a", fmt.Sprint(n), 0), kafkatest.Row(topic, "b", fmt.Sprint(n), 1)}
 		}
 		for _, r := range kafkatest.SendNow(t, s, recs(0)...) {
-			require.Equal(t, relay.ClassUnavailable, r.Failure.Class)
+			require.Equal(t, event.ClassUnavailable, r.Failure.Class)
 			require.Equal(t, conn.CodeUnreachable, r.Failure.Code)
 		}
 		require.Error(t, s.Health().Trouble)
@@ -135,14 +135,14 @@ func TestWrite_ResumesAfterAnOutage(t *testing.T) {
 
 		wire.Set(kafkatest.LinkCut, "")
 		for _, r := range kafkatest.SendNow(t, s, recs(1)...) {
-			require.Equal(t, relay.ClassUnavailable, r.Failure.Class)
+			require.Equal(t, event.ClassUnavailable, r.Failure.Class)
 		}
 		wire.Set(kafkatest.LinkUp, "")
 		kafkatest.Deliver(t, s, recs(1)...)
 
 		g.set(func() { g.beforeOffsets = func(context.Context) error { wire.Set(kafkatest.LinkCut, ""); return nil } })
 		for _, r := range kafkatest.SendNow(t, s, recs(2)...) {
-			require.Equal(t, relay.ClassUnavailable, r.Failure.Class)
+			require.Equal(t, event.ClassUnavailable, r.Failure.Class)
 		}
 		g.set(func() { g.beforeOffsets = nil })
 		wire.Set(kafkatest.LinkUp, "")
@@ -171,7 +171,7 @@ func TestWrite_ReportsAMissingACLWithoutRetrying(t *testing.T) {
 			s := openTx(t, seed, newLanes(t, seed, 1), conn.Options{ResponseTimeout: time.Hour})
 			fault := k.Fault(kfake.Fault{Keys: []kmsg.Key{c.key}, Err: c.err, Count: -1})
 			f := kafkatest.SendNow(t, s, kafkatest.Row("t", "k", "v", 0))[0].Failure
-			require.Equal(t, relay.ClassRelay, f.Class)
+			require.Equal(t, event.ClassRelay, f.Class)
 			require.Equal(t, c.err.Message, f.Code)
 			require.Contains(t, f.Hint, c.hint)
 			fault.Remove()

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 )
 
@@ -23,7 +23,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // counter is a table with fixed counts, or one that does not answer.
 type counter struct {
-	counts relay.Counts
+	counts event.Counts
 	err    error
 	calls  int
 	swept  int64
@@ -32,7 +32,7 @@ type counter struct {
 // SweepFound makes it one that sweeps.
 func (c *counter) SweepFound() int64 { return c.swept }
 
-func (c *counter) Counts(context.Context, int) (relay.Counts, error) {
+func (c *counter) Counts(context.Context, int) (event.Counts, error) {
 	c.calls++
 	return c.counts, c.err
 }
@@ -71,8 +71,8 @@ func (s *server) get(t *testing.T, path string) (code int, body string) {
 func TestServer_Health(t *testing.T) {
 	t.Parallel()
 	s := listen(t)
-	var st relay.Status
-	status := func() relay.Status { return st }
+	var st event.Status
+	status := func() event.Status { return st }
 
 	code, body := s.get(t, "/readyz")
 	require.Equal(t, http.StatusServiceUnavailable, code)
@@ -91,7 +91,7 @@ func TestServer_Health(t *testing.T) {
 
 	s.Follow(status, "")
 	now := time.Now()
-	st = relay.Status{Active: true, LastPoll: now, LastTick: now}
+	st = event.Status{Active: true, LastPoll: now, LastTick: now}
 	code, body = s.get(t, "/readyz?verbose")
 	require.Equal(t, http.StatusOK, code)
 	require.Equal(t, "[+]database ok\n", body)
@@ -108,7 +108,7 @@ func TestServer_Health(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, code)
 	require.Contains(t, body, "connection refused")
 
-	st = relay.Status{StandbyFor: "pid 4711"}
+	st = event.Status{StandbyFor: "pid 4711"}
 	code, _ = s.get(t, "/readyz")
 	require.Equal(t, http.StatusOK, code, "a standby is ready to take over")
 
@@ -137,15 +137,15 @@ func TestServer_AddressInUse(t *testing.T) {
 	t.Parallel()
 	s := listen(t)
 	_, err := api.Listen(t.Context(), s.Addr(), api.NewMetrics("", ""), slog.New(slog.DiscardHandler))
-	setup := relay.AsSetup(err)
+	setup := event.AsSetup(err)
 	require.NotNil(t, setup)
-	require.Equal(t, relay.SetupConflict, setup.Kind)
+	require.Equal(t, event.SetupConflict, setup.Kind)
 	require.Contains(t, setup.Error(), s.Addr())
 
 	_, err = api.Listen(t.Context(), "192.0.2.1:8080", api.NewMetrics("", ""), slog.New(slog.DiscardHandler))
-	setup = relay.AsSetup(err)
+	setup = event.AsSetup(err)
 	require.NotNil(t, setup)
-	require.Equal(t, relay.SetupUsage, setup.Kind, "an address of another machine is nobody's conflict")
+	require.Equal(t, event.SetupUsage, setup.Kind, "an address of another machine is nobody's conflict")
 	require.Contains(t, setup.Fix, "a local address")
 }
 
@@ -153,7 +153,7 @@ func TestServer_AddressInUse(t *testing.T) {
 func TestServer_Status(t *testing.T) {
 	t.Parallel()
 	s := listen(t)
-	s.Follow(func() relay.Status { return relay.Status{Active: true, InFlight: 3, Late: 1, LastPoll: time.Now()} }, "")
+	s.Follow(func() event.Status { return event.Status{Active: true, InFlight: 3, Late: 1, LastPoll: time.Now()} }, "")
 	code, body := s.get(t, "/api/v1/status")
 	require.Equal(t, http.StatusOK, code)
 	var doc struct {
@@ -171,14 +171,14 @@ func TestServer_Status(t *testing.T) {
 func TestMetrics_ContractNames(t *testing.T) {
 	t.Parallel()
 	s := listen(t)
-	c := &counter{counts: relay.Counts{New: relay.Count{Value: 7, Exact: true}, Sending: relay.Count{Value: 2, Exact: true},
-		Failed: relay.Count{Value: 10_000}, Dead: relay.Count{Value: 1, Exact: true}, OldestPendingAge: 90 * time.Second}}
-	s.metrics.Watch(c, func() relay.Status { return relay.Status{Active: true, BlockedKeys: 4} }, nil)
+	c := &counter{counts: event.Counts{New: event.Count{Value: 7, Exact: true}, Sending: event.Count{Value: 2, Exact: true},
+		Failed: event.Count{Value: 10_000}, Dead: event.Count{Value: 1, Exact: true}, OldestPendingAge: 90 * time.Second}}
+	s.metrics.Watch(c, func() event.Status { return event.Status{Active: true, BlockedKeys: 4} }, nil)
 	key := "customer-4711"
-	e := &relay.Event{ID: "e-secret", Key: &key, AggregateID: key}
-	s.metrics.Sent(e, relay.Receipt{Topic: "orders"}, time.Second, 5*time.Millisecond)
-	s.metrics.Failed(e, &relay.Failure{Class: relay.ClassPermanent, Code: "MESSAGE_TOO_LARGE", Text: "e-secret"}, relay.StateDead)
-	s.metrics.Failed(e, &relay.Failure{Class: relay.ClassRetriable, Code: "UNKNOWN_SERVER_ERROR"}, relay.StateFailed)
+	e := &event.Event{ID: "e-secret", Key: &key, AggregateID: key}
+	s.metrics.Sent(e, event.Receipt{Topic: "orders"}, time.Second, 5*time.Millisecond)
+	s.metrics.Failed(e, &event.Failure{Class: event.ClassPermanent, Code: "MESSAGE_TOO_LARGE", Text: "e-secret"}, event.StateDead)
+	s.metrics.Failed(e, &event.Failure{Class: event.ClassRetriable, Code: "UNKNOWN_SERVER_ERROR"}, event.StateFailed)
 	s.metrics.Lost(2)
 	s.metrics.Reclaimed(3)
 	c.swept = 2

@@ -15,13 +15,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 )
 
-// Counter counts rows of the table; relay.Admin has it.
+// Counter counts rows of the table; event.Admin has it.
 type Counter interface {
-	Counts(ctx context.Context, bound int) (relay.Counts, error)
+	Counts(ctx context.Context, bound int) (event.Counts, error)
 }
 
 // countBound is where counting rows stops: a count over a big table is how consoles die.
@@ -33,7 +33,7 @@ const (
 	countTimeout = 5 * time.Second
 )
 
-// Metrics implements relay.Hooks and serves the contract's metric names. The zero value is not usable.
+// Metrics implements event.Hooks and serves the contract's metric names. The zero value is not usable.
 type Metrics struct {
 	registry *prometheus.Registry
 
@@ -117,8 +117,8 @@ func histogram(name, help string) prometheus.Histogram {
 	})
 }
 
-// Sent implements relay.Hooks.
-func (m *Metrics) Sent(_ *relay.Event, _ relay.Receipt, commitToAck, sendToAck time.Duration) {
+// Sent implements event.Hooks.
+func (m *Metrics) Sent(_ *event.Event, _ event.Receipt, commitToAck, sendToAck time.Duration) {
 	m.success.Inc()
 	m.produce.Observe(sendToAck.Seconds())
 	if commitToAck > 0 {
@@ -126,21 +126,21 @@ func (m *Metrics) Sent(_ *relay.Event, _ relay.Receipt, commitToAck, sendToAck t
 	}
 }
 
-// Failed implements relay.Hooks.
-func (m *Metrics) Failed(_ *relay.Event, f *relay.Failure, next relay.State) {
-	m.failure.WithLabelValues(f.Code, strconv.FormatBool(next != relay.StateDead)).Inc()
+// Failed implements event.Hooks.
+func (m *Metrics) Failed(_ *event.Event, f *event.Failure, next event.State) {
+	m.failure.WithLabelValues(f.Code, strconv.FormatBool(next != event.StateDead)).Inc()
 }
 
-// Lost implements relay.Hooks.
+// Lost implements event.Hooks.
 func (m *Metrics) Lost(n int) { m.lost.Add(float64(n)) }
 
-// Reclaimed implements relay.Hooks.
+// Reclaimed implements event.Hooks.
 func (m *Metrics) Reclaimed(n int) { m.reclaimed.Add(float64(n)) }
 
-// LanesOwned implements relay.Hooks.
+// LanesOwned implements event.Hooks.
 func (m *Metrics) LanesOwned(n int) { m.owned.Set(float64(n)) }
 
-// Fenced implements relay.Hooks.
+// Fenced implements event.Hooks.
 func (m *Metrics) Fenced(lanes int) { m.fenced.Add(float64(lanes)) }
 
 // CredentialHeader counts a header whose name suggests a credential.
@@ -177,11 +177,11 @@ func oneIf(b bool) float64 {
 	return 0
 }
 
-var _ relay.Hooks = (*Metrics)(nil)
+var _ event.Hooks = (*Metrics)(nil)
 
 // Watch makes the gauges of table and relay follow c and status from now on; either may be replaced
 // by a later call. log may be nil.
-func (m *Metrics) Watch(c Counter, status func() relay.Status, log *slog.Logger) {
+func (m *Metrics) Watch(c Counter, status func() event.Status, log *slog.Logger) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
@@ -192,9 +192,9 @@ func (m *Metrics) Watch(c Counter, status func() relay.Status, log *slog.Logger)
 type cachedCounts struct {
 	mu      sync.Mutex
 	counter Counter
-	status  func() relay.Status
+	status  func() event.Status
 	log     *slog.Logger
-	last    relay.Counts
+	last    event.Counts
 	lastOK  bool
 	at      time.Time
 	swept   int64 // by counters of before
@@ -213,7 +213,7 @@ func (c *cachedCounts) found() int64 {
 	return c.swept
 }
 
-func (c *cachedCounts) watch(counter Counter, status func() relay.Status, log *slog.Logger) {
+func (c *cachedCounts) watch(counter Counter, status func() event.Status, log *slog.Logger) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.swept = c.found()
@@ -293,7 +293,7 @@ func (c *cachedCounts) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-func truncated(cs ...relay.Count) float64 {
+func truncated(cs ...event.Count) float64 {
 	for _, c := range cs {
 		if !c.Exact {
 			return 1
@@ -302,11 +302,11 @@ func truncated(cs ...relay.Count) float64 {
 	return 0
 }
 
-func (c *cachedCounts) get() (relay.Counts, bool) {
+func (c *cachedCounts) get() (event.Counts, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.counter == nil {
-		return relay.Counts{}, false
+		return event.Counts{}, false
 	}
 	if time.Since(c.at) < countEvery {
 		return c.last, c.lastOK

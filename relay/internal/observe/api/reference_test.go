@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 )
 
@@ -21,12 +21,12 @@ var update = flag.Bool("update", false, "regenerate this package's table in docs
 
 type emptyTable struct{}
 
-func (emptyTable) Counts(context.Context, int) (relay.Counts, error) { return relay.Counts{}, nil }
+func (emptyTable) Counts(context.Context, int) (event.Counts, error) { return event.Counts{}, nil }
 
 func TestMetricsReference(t *testing.T) {
 	m := api.NewMetrics("v1", "abc")
-	m.Watch(emptyTable{}, func() relay.Status { return relay.Status{} }, nil)
-	m.Failed(nil, &relay.Failure{}, relay.StateDead)
+	m.Watch(emptyTable{}, func() event.Status { return event.Status{} }, nil)
+	m.Failed(nil, &event.Failure{}, event.StateDead)
 	m.SetKafkaUp(true)
 	m.RetentionRan(true)
 	m.SetTableSize(0, true)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/observe/endpoints"
 )
@@ -73,7 +73,7 @@ func (s *Server) Addr() string { return s.server.Addr }
 func (s *Server) Close(ctx context.Context) error { return s.server.Close(ctx) }
 
 // Follow makes health and status speak of a relay; nil returns to saying state.
-func (s *Server) Follow(status func() relay.Status, state string) {
+func (s *Server) Follow(status func() event.Status, state string) {
 	if status != nil {
 		s.tracker.Run(status)
 	} else {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Phase is where the run loop is.
@@ -40,7 +40,7 @@ type Condition struct {
 	Server Server       // It is the one that the relay waits for or, when Starting, the last that has answered.
 	Cause  error        // It is set when Waiting or Failed, and may be set when Starting.
 	Since  time.Time    // It is when the latest engine began.
-	Engine relay.Status // It is zero unless Running.
+	Engine event.Status // It is zero unless Running.
 
 	HasRun  bool  // An engine has run, so Kafka has answered once.
 	Checks  error // It is the latest result of the startup checks, which are not repeated once they have passed.

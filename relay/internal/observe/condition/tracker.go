@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Gauges are the metrics that show a part of the condition. *api.Metrics implements it.
@@ -19,7 +19,7 @@ type Tracker struct {
 
 	mu     sync.Mutex
 	now    Condition
-	engine func() relay.Status
+	engine func() event.Status
 }
 
 // NewTracker begins in the phase Starting. Only SetSource and SetStalled need the gauges.
@@ -50,7 +50,7 @@ func (t *Tracker) Enter(phase Phase, server Server, cause error) {
 }
 
 // Run begins the phase Running.
-func (t *Tracker) Run(engine func() relay.Status) {
+func (t *Tracker) Run(engine func() event.Status) {
 	t.update(func(c *Condition) {
 		c.Phase, c.Server, c.Cause, t.engine = Running, "", nil, engine
 		c.Since, c.HasRun = time.Now(), true

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 )
 
@@ -26,7 +26,7 @@ func TestServer_Silence(t *testing.T) {
 	} {
 		heard := time.Now().Add(-c.silence)
 		now := condition.Condition{Phase: condition.Running, Since: heard.Add(-time.Hour),
-			Engine: relay.Status{Active: true, LastTick: heard, LastPoll: heard, PollInterval: c.interval}}
+			Engine: event.Status{Active: true, LastTick: heard, LastPoll: heard, PollInterval: c.interval}}
 		require.Equal(t, c.ready, whyNotReady(now) == nil, "ready after %s with an interval of %s", c.silence, c.interval)
 		require.Equal(t, c.live, whyNotLive(now) == nil, "alive after %s with an interval of %s", c.silence, c.interval)
 	}

@@ -10,13 +10,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 type failedEvent struct {
 	eventID string
-	failure relay.Failure
+	failure event.Failure
 }
 
 // Failures remembers the latest failed event until it is sent or dead. It also logs when the event that Kafka refused last is
@@ -29,7 +29,7 @@ type Failures struct {
 }
 
 // Sent implements Observer.
-func (h *Failures) Sent(e *relay.Event, r relay.Receipt, _, _ time.Duration) {
+func (h *Failures) Sent(e *event.Event, r event.Receipt, _, _ time.Duration) {
 	forget(&h.latest, e)
 	if forget(&h.refused, e) { // A password may still be wrong, since open connections outlast it.
 		h.Log.Info("Kafka has accepted an event that it refused; publishing again", "topic", r.Topic)
@@ -37,12 +37,12 @@ func (h *Failures) Sent(e *relay.Event, r relay.Receipt, _, _ time.Duration) {
 }
 
 // Failed implements Observer.
-func (h *Failures) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
+func (h *Failures) Failed(e *event.Event, f *event.Failure, next event.State) {
 	failed := &failedEvent{strings.Clone(e.ID), *f}
 	if strings.HasSuffix(f.Code, "_AUTHORIZATION_FAILED") || f.Code == kerr.SaslAuthenticationFailed.Message {
 		h.refused.Store(failed)
 	}
-	if next == relay.StateDead {
+	if next == event.StateDead {
 		forget(&h.latest, e)
 	} else {
 		h.latest.Store(failed)
@@ -50,7 +50,7 @@ func (h *Failures) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
 }
 
 // forget clears a slot if it holds this event, and reports whether it did.
-func forget(slot *atomic.Pointer[failedEvent], e *relay.Event) bool {
+func forget(slot *atomic.Pointer[failedEvent], e *event.Event) bool {
 	held := slot.Load()
 	return held != nil && held.eventID == e.ID && slot.CompareAndSwap(held, nil)
 }
@@ -62,7 +62,7 @@ func (h *Failures) Explain(ctx context.Context, outbox string) error {
 		return nil
 	}
 	cause := context.Cause(ctx)
-	return &relay.SetupError{Thing: "stopped before the outbox was drained", Err: cause,
+	return &event.SetupError{Thing: "stopped before the outbox was drained", Err: cause,
 		Reason: fmt.Sprintf("%v; cannot publish: %s", cause, held.failure.Text),
 		Fix:    advice.Invocation{Outbox: outbox, EventID: held.eventID, NoErrors: h.NoErrors}.Complete(advice.HintFix(held.failure.Hint))}
 }

@@ -9,8 +9,9 @@ import (
 
 	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/api"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
@@ -33,21 +34,21 @@ type Headers struct {
 }
 
 // Sent implements Observer.
-func (c *Headers) Sent(e *relay.Event, _ relay.Receipt, _, _ time.Duration) { c.inspect(e) }
+func (c *Headers) Sent(e *event.Event, _ event.Receipt, _, _ time.Duration) { c.inspect(e) }
 
 // Failed implements Observer.
-func (c *Headers) Failed(e *relay.Event, _ *relay.Failure, next relay.State) {
-	if next == relay.StateDead {
+func (c *Headers) Failed(e *event.Event, _ *event.Failure, next event.State) {
+	if next == event.StateDead {
 		c.inspect(e)
 	}
 }
 
-func (c *Headers) inspect(e *relay.Event) {
+func (c *Headers) inspect(e *event.Event) {
 	if e.ID == "" && c.shouldWarn("event_id") {
 		c.Log.Warn("event has no id, so consumers cannot deduplicate it; fill the column of outbox.columns.event_id in every row",
 			"row", string(e.Row), "event_type", e.Type)
 	}
-	cloudEvents := c.Record.Profile == relay.ProfileCloudEventsBinary || c.Record.Profile == relay.ProfileCloudEventsStructured
+	cloudEvents := c.Record.Profile == record.ProfileCloudEventsBinary || c.Record.Profile == record.ProfileCloudEventsStructured
 	deny, allow := c.Record.Headers.Deny, c.Record.Headers.Allow
 	for _, h := range e.Headers {
 		if cloudEvents && overridden(e, h) && !credential.Withheld(deny, allow, h.Name) && c.shouldWarn(h.Name) {
@@ -84,7 +85,7 @@ func (c *Headers) shouldWarn(name string) bool {
 }
 
 // overridden reports whether a CloudEvents profile drops a row's header and publishes another value.
-func overridden(e *relay.Event, h relay.Header) bool {
+func overridden(e *event.Event, h event.Header) bool {
 	name, _ := cloudevents.Attribute(h.Name)
 	if !cloudevents.Reserved(name) || len(h.Value) == 0 {
 		return false

@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/api"
+	"github.com/postrider/postrider/relay/internal/record"
 )
 
 func TestCredentialWarningsAreRateLimited(t *testing.T) {
@@ -21,7 +22,7 @@ func TestCredentialWarningsAreRateLimited(t *testing.T) {
 		hooks := &Headers{Metrics: api.NewMetrics("", ""), Log: slog.New(slog.NewTextHandler(&log, nil))}
 		for interval := 1; interval <= 2; interval++ {
 			for i := range 100 {
-				hooks.Failed(&relay.Event{Headers: []relay.Header{{Name: fmt.Sprint(i, "-token")}}}, &relay.Failure{}, relay.StateDead)
+				hooks.Failed(&event.Event{Headers: []event.Header{{Name: fmt.Sprint(i, "-token")}}}, &event.Failure{}, event.StateDead)
 			}
 			require.Equal(t, interval*credentialWarnNames, strings.Count(log.String(), "\n"))
 			time.Sleep(credentialWarnInterval)
@@ -31,14 +32,14 @@ func TestCredentialWarningsAreRateLimited(t *testing.T) {
 
 func TestDroppedCloudEventsHeadersAreLogged(t *testing.T) {
 	var log strings.Builder
-	hooks := &Headers{Metrics: api.NewMetrics("", ""), Log: slog.New(slog.NewTextHandler(&log, nil)), Record: config.Record{Profile: relay.ProfileCloudEventsBinary}}
-	headers, err := relay.DecodeHeaders([]byte(`{"ce_id":"from-the-row","ce_type":"Paid","ce_datacontenttype":"text/plain","ce_tenant":"eu"}`))
+	hooks := &Headers{Metrics: api.NewMetrics("", ""), Log: slog.New(slog.NewTextHandler(&log, nil)), Record: config.Record{Profile: record.ProfileCloudEventsBinary}}
+	headers, err := event.DecodeHeaders([]byte(`{"ce_id":"from-the-row","ce_type":"Paid","ce_datacontenttype":"text/plain","ce_tenant":"eu"}`))
 	require.NoError(t, err)
-	hooks.Sent(&relay.Event{ID: "7", Headers: headers}, relay.Receipt{}, 0, 0)
+	hooks.Sent(&event.Event{ID: "7", Headers: headers}, event.Receipt{}, 0, 0)
 	require.Equal(t, 1, strings.Count(log.String(), "\n"))
 	require.Contains(t, log.String(), "header=ce_id")
 	require.NotContains(t, log.String(), "from-the-row")
-	hooks.Sent(&relay.Event{ID: "8", Type: "Created", Headers: headers}, relay.Receipt{}, 0, 0)
+	hooks.Sent(&event.Event{ID: "8", Type: "Created", Headers: headers}, event.Receipt{}, 0, 0)
 	require.Equal(t, 2, strings.Count(log.String(), "\n"))
 	require.Contains(t, log.String(), "header=ce_type")
 }

@@ -13,12 +13,12 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
 // Sink returns a sink that traces each Write.
-func (t *Tracer) Sink(inner relay.Sink) relay.Sink {
+func (t *Tracer) Sink(inner event.Sink) event.Sink {
 	if t == nil {
 		return inner
 	}
@@ -26,11 +26,11 @@ func (t *Tracer) Sink(inner relay.Sink) relay.Sink {
 }
 
 type sink struct {
-	relay.Sink
+	event.Sink
 	tracer *Tracer
 }
 
-func (s sink) Write(ctx context.Context, records []relay.Record, report func(int, relay.Result)) {
+func (s sink) Write(ctx context.Context, records []event.Record, report func(int, event.Result)) {
 	span := s.tracer.start(ctx, records)
 	if !span.IsRecording() {
 		s.Sink.Write(ctx, records, report)
@@ -38,7 +38,7 @@ func (s sink) Write(ctx context.Context, records []relay.Record, report func(int
 	}
 	// Results may arrive after Write has returned.
 	var reported atomic.Int64
-	s.Sink.Write(ctx, records, func(i int, result relay.Result) {
+	s.Sink.Write(ctx, records, func(i int, result event.Result) {
 		addResult(span, &records[i], result) // first: report releases the record's memory
 		if reported.Add(1) == int64(len(records)) {
 			span.End()
@@ -48,7 +48,7 @@ func (s sink) Write(ctx context.Context, records []relay.Record, report func(int
 }
 
 // Unwrap lets the engine find the optional methods of the sink inside.
-func (s sink) Unwrap() relay.Sink { return s.Sink }
+func (s sink) Unwrap() event.Sink { return s.Sink }
 
 // Term returns a term that traces each Commit of records.
 func (t *Tracer) Term(inner cdc.Term) cdc.Term {
@@ -63,7 +63,7 @@ type term struct {
 	tracer *Tracer
 }
 
-func (t term) Commit(ctx context.Context, records []relay.Record, checkpoint []byte) ([]relay.Result, error) {
+func (t term) Commit(ctx context.Context, records []event.Record, checkpoint []byte) ([]event.Result, error) {
 	span := t.tracer.start(ctx, records)
 	defer span.End()
 	results, err := t.Term.Commit(ctx, records, checkpoint)
@@ -71,14 +71,14 @@ func (t term) Commit(ctx context.Context, records []relay.Record, checkpoint []b
 		return results, err
 	}
 	// One failure aborts the whole transaction.
-	var aborted *relay.Failure
+	var aborted *event.Failure
 	if err != nil && !errors.As(err, &aborted) {
-		aborted = &relay.Failure{Code: "_OTHER"}
-	} else if slices.ContainsFunc(results, func(r relay.Result) bool { return r.Failure != nil }) {
-		aborted = &relay.Failure{Class: relay.ClassHeld, Code: "TRANSACTION_ABORTED"}
+		aborted = &event.Failure{Code: "_OTHER"}
+	} else if slices.ContainsFunc(results, func(r event.Result) bool { return r.Failure != nil }) {
+		aborted = &event.Failure{Class: event.ClassHeld, Code: "TRANSACTION_ABORTED"}
 	}
 	for i := range records {
-		result := relay.Result{Failure: aborted}
+		result := event.Result{Failure: aborted}
 		if err == nil && (aborted == nil || results[i].Failure != nil) {
 			result = results[i]
 		}
@@ -88,7 +88,7 @@ func (t term) Commit(ctx context.Context, records []relay.Record, checkpoint []b
 }
 
 // start begins a new trace, since a batch holds the events of many requests. An empty batch gets a no-op span.
-func (t *Tracer) start(ctx context.Context, records []relay.Record) trace.Span {
+func (t *Tracer) start(ctx context.Context, records []event.Record) trace.Span {
 	if len(records) == 0 {
 		return trace.SpanFromContext(context.Background())
 	}
@@ -99,7 +99,7 @@ func (t *Tracer) start(ctx context.Context, records []relay.Record) trace.Span {
 		attribute.String("messaging.operation.type", "send"),
 		attribute.Int("messaging.batch.message_count", len(records)),
 	}
-	if !slices.ContainsFunc(records, func(r relay.Record) bool { return r.Topic != topic }) {
+	if !slices.ContainsFunc(records, func(r event.Record) bool { return r.Topic != topic }) {
 		name += " " + topic
 		attrs = append(attrs, attribute.String("messaging.destination.name", topic))
 	}
@@ -108,11 +108,11 @@ func (t *Tracer) start(ctx context.Context, records []relay.Record) trace.Span {
 }
 
 // addResult records a failure, and links to the span that wrote the event.
-func addResult(span trace.Span, record *relay.Record, result relay.Result) {
+func addResult(span trace.Span, record *event.Record, result event.Result) {
 	failure := result.Failure
 	if failure != nil {
 		span.SetStatus(codes.Error, "")
-		if failure.Class != relay.ClassHeld { // a consequence must not hide the cause
+		if failure.Class != event.ClassHeld { // a consequence must not hide the cause
 			span.SetAttributes(attribute.String("error.type", failure.Code))
 		}
 	}
@@ -137,7 +137,7 @@ func addResult(span trace.Span, record *relay.Record, result relay.Result) {
 	span.AddLink(trace.Link{SpanContext: writer, Attributes: attrs})
 }
 
-func header(record *relay.Record, name string) string {
+func header(record *event.Record, name string) string {
 	for _, h := range record.Headers {
 		if h.Name == name {
 			return string(h.Value)

@@ -24,7 +24,7 @@ import (
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
@@ -42,29 +42,29 @@ const (
 	sampled     = "00-" + writerTrace + "-b7ad6b7169203331-01"
 )
 
-func record(topic, id, traceparent string) relay.Record {
-	return relay.Record{Topic: topic, Key: []byte("secret key"), Value: []byte("secret payload"), Headers: []relay.Header{
+func record(topic, id, traceparent string) event.Record {
+	return event.Record{Topic: topic, Key: []byte("secret key"), Value: []byte("secret payload"), Headers: []event.Header{
 		{Name: "event_id", Value: []byte(id)}, {Name: "aggregate_id", Value: []byte("secret")}, {Name: "traceparent", Value: []byte(traceparent)},
 	}}
 }
 
 // lateSink lets the test report results after Write has returned.
 type lateSink struct {
-	relay.Sink
-	report func(int, relay.Result)
+	event.Sink
+	report func(int, event.Result)
 }
 
-func (s *lateSink) Write(_ context.Context, _ []relay.Record, report func(int, relay.Result)) {
+func (s *lateSink) Write(_ context.Context, _ []event.Record, report func(int, event.Result)) {
 	s.report = report
 }
 
 type fakeTerm struct {
 	cdc.Term
-	results []relay.Result
+	results []event.Result
 	err     error
 }
 
-func (f fakeTerm) Commit(context.Context, []relay.Record, []byte) ([]relay.Result, error) {
+func (f fakeTerm) Commit(context.Context, []event.Record, []byte) ([]event.Result, error) {
 	return f.results, f.err
 }
 
@@ -116,7 +116,7 @@ func exported(t *testing.T, use func(*Tracer)) (spans []*tracepb.Span) {
 }
 
 func TestBatchLinksToItsSampledWriters(t *testing.T) {
-	records := []relay.Record{
+	records := []event.Record{
 		record("orders", "e\xff", sampled), record("orders", "large", sampled),
 		record("orders", "unsampled", strings.TrimSuffix(sampled, "1")+"0"), record("orders", "malformed", "00-x"),
 	}
@@ -124,13 +124,13 @@ func TestBatchLinksToItsSampledWriters(t *testing.T) {
 		inner := &lateSink{}
 		traced := tracer.Sink(inner)
 		require.Same(t, inner, traced.(sink).Unwrap())
-		traced.Write(t.Context(), records, func(i int, _ relay.Result) { records[i] = relay.Record{} })
-		inner.report(0, relay.Result{Receipt: relay.Receipt{Partition: 3, Offset: 42}})
-		inner.report(1, relay.Result{Failure: &relay.Failure{Code: "MESSAGE_TOO_LARGE"}})
-		inner.report(2, relay.Result{Failure: &relay.Failure{Class: relay.ClassHeld, Code: "HELD"}})
-		inner.report(3, relay.Result{})
+		traced.Write(t.Context(), records, func(i int, _ event.Result) { records[i] = event.Record{} })
+		inner.report(0, event.Result{Receipt: event.Receipt{Partition: 3, Offset: 42}})
+		inner.report(1, event.Result{Failure: &event.Failure{Code: "MESSAGE_TOO_LARGE"}})
+		inner.report(2, event.Result{Failure: &event.Failure{Class: event.ClassHeld, Code: "HELD"}})
+		inner.report(3, event.Result{})
 	})
-	require.Equal(t, make([]relay.Record, 4), records, "every result is forwarded")
+	require.Equal(t, make([]event.Record, 4), records, "every result is forwarded")
 	require.Len(t, spans, 1)
 	span := spans[0]
 	require.Equal(t, "send orders", span.Name)
@@ -148,12 +148,12 @@ func TestBatchLinksToItsSampledWriters(t *testing.T) {
 
 func TestAbortedCommitReportsNoOffsets(t *testing.T) {
 	t.Setenv("OTEL_SPAN_LINK_COUNT_LIMIT", "1")
-	failure := &relay.Failure{Code: "NOT_ENOUGH_REPLICAS"}
+	failure := &event.Failure{Code: "NOT_ENOUGH_REPLICAS"}
 	spans := exported(t, func(tracer *Tracer) {
 		_, err := tracer.Term(fakeTerm{}).Commit(t.Context(), nil, nil)
 		require.NoError(t, err)
-		for _, inner := range []fakeTerm{{err: failure}, {results: []relay.Result{{Failure: failure}, {}}}} {
-			results, err := tracer.Term(inner).Commit(t.Context(), []relay.Record{record("a", "1", sampled), record("b", "2", sampled)}, nil)
+		for _, inner := range []fakeTerm{{err: failure}, {results: []event.Result{{Failure: failure}, {}}}} {
+			results, err := tracer.Term(inner).Commit(t.Context(), []event.Record{record("a", "1", sampled), record("b", "2", sampled)}, nil)
 			require.Equal(t, inner, fakeTerm{results: results, err: err})
 		}
 	})
@@ -175,9 +175,9 @@ func TestHungCollectorBlocksNeitherDeliveryNorShutdown(t *testing.T) {
 	t.Setenv("OTEL_BSP_EXPORT_TIMEOUT", "0")
 	var log bytes.Buffer
 	tracer := Start(t.Context(), Options{Endpoint: collector.URL + "/secret", Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	traced := tracer.Term(fakeTerm{results: make([]relay.Result, 1)})
+	traced := tracer.Term(fakeTerm{results: make([]event.Result, 1)})
 	for range 4 * queueSize {
-		_, err := traced.Commit(t.Context(), []relay.Record{record("orders", "e", sampled)}, nil)
+		_, err := traced.Commit(t.Context(), []event.Record{record("orders", "e", sampled)}, nil)
 		require.NoError(t, err)
 	}
 	tracer.Close()

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -74,7 +74,7 @@ type Group struct {
 }
 
 // ErrNoTable means that the database has no readable inbox_parked.
-var ErrNoTable = &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table inbox_parked", Reason: "is missing or unreadable",
+var ErrNoTable = &event.SetupError{Kind: event.SetupNotFound, Thing: "table inbox_parked", Reason: "is missing or unreadable",
 	Fix: "set database.url to the consumer's database, with a user who has SELECT and DELETE on it\n" + OtherClients}
 
 // OtherClients is the remedy for an operator who looks for another client's dead letters among the blocked keys.
@@ -151,7 +151,7 @@ func describe(at place, events []Event) Key {
 }
 
 func tooMany() error {
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "blocked keys", Reason: fmt.Sprintf("more than %d events are set aside", maxEvents),
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "blocked keys", Reason: fmt.Sprintf("more than %d events are set aside", maxEvents),
 		Fix: "select one key, or replay some with postrider deadletters replay --group GROUP --key KEY"}
 }
 

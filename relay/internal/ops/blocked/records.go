@@ -16,7 +16,7 @@ import (
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
@@ -66,7 +66,7 @@ func (g *Group) chooseTopic(committed kadm.OffsetResponses) error {
 	g.DeadTopic = cmp.Or(g.DeadTopic, ops.ConsumerGroup{Name: g.Name, Offsets: committed}.DeadLetterTopic())
 	switch {
 	case len(announced) > 0 && !slices.Contains(announced, g.DeadTopic):
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "topic " + g.DeadTopic, Reason: "is not the dead-letter topic of group " + g.Name,
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "topic " + g.DeadTopic, Reason: "is not the dead-letter topic of group " + g.Name,
 			Fix: "omit --topic to use " + announced[0]}
 	case len(announced) > 1:
 		g.Caveat = fmt.Sprintf("only %s was searched, but the group has used %s; select another with --topic", g.DeadTopic, strings.Join(announced, " and "))

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
@@ -21,7 +21,7 @@ type Released struct {
 }
 
 // ErrBlockedAgain is for a release whose Released.Blocked is not zero.
-var ErrBlockedAgain = &relay.SetupError{Kind: relay.SetupConflict, Thing: "release", Reason: "a replayed event has failed, so its key is blocked again",
+var ErrBlockedAgain = &event.SetupError{Kind: event.SetupConflict, Thing: "release", Reason: "a replayed event has failed, so its key is blocked again",
 	Fix: "see the error among the group's blocked keys, fix its cause, then release the key again"}
 
 // Count returns the number of the keys' events that are in a state.

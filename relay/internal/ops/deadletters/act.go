@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -159,7 +159,7 @@ func (a *Act) unpublishable(l *Letter) string {
 type Result struct {
 	Done      int      // letters
 	Topics    []string // where they went
-	Absent    []error  // of the named letters, why some were left alone: each a *relay.SetupError
+	Absent    []error  // of the named letters, why some were left alone: each a *event.SetupError
 	Beyond    int      // open letters that the filter selects too, beyond the act's limit
 	Behind    int      // letters of the group that stay open and were parked behind others: they hold their keys
 	Reblocked int      // letters of those keys that stay open because an event failed again; they are in Behind
@@ -292,7 +292,7 @@ func (t *Topic) ensure(ctx context.Context, topic string, partitions int) error 
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return cmp.Or(t.await(ctx, topic), t.keepsAll(ctx, topic))
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "topic " + topic, Reason: "does not exist, and this user is not authorized to create it",
+		return &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + topic, Reason: "does not exist, and this user is not authorized to create it",
 			Fix: fmt.Sprintf("create it with %d partitions and cleanup.policy=delete\nor grant Create on it", partitions), Err: err}
 	}
 	return fmt.Errorf("create topic %s: %w", topic, err)
@@ -305,7 +305,7 @@ func (t *Topic) keepsAll(ctx context.Context, topic string) error {
 	for _, of := range found {
 		for _, c := range of.Configs {
 			if c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact") {
-				return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + topic,
+				return &event.SetupError{Kind: event.SetupConflict, Thing: "topic " + topic,
 					Reason: "is compacted, so the group might receive only the last event of each key", Fix: fixCompacted}
 			}
 		}

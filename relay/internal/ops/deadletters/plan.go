@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // maxOpen bounds the open letters that one command looks at, at some 70 bytes each.
@@ -181,7 +181,7 @@ func note(seen map[string]*Letter, ids []string, l *Letter) {
 }
 
 func tooMany(topic string) error {
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "dead-letter topic " + topic,
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "dead-letter topic " + topic,
 		Reason: fmt.Sprintf("has more than %d open records", maxOpen), Fix: "process one key at a time with --key"}
 }
 
@@ -192,7 +192,7 @@ func (t *Topic) leftAlone(ctx context.Context, r *reader, parts map[int32]extent
 	case l == nil && other == nil:
 		return notThere(t.name, id)
 	case l == nil:
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: name(other), Reason: "skipped because it does not match the filter flags",
+		return &event.SetupError{Kind: event.SetupConflict, Thing: name(other), Reason: "skipped because it does not match the filter flags",
 			Fix: "remove or correct the filter flags"}
 	case l.State != Open:
 		return t.alreadyClosed(ctx, r, parts, l)
@@ -201,7 +201,7 @@ func (t *Topic) leftAlone(ctx context.Context, r *reader, parts map[int32]extent
 }
 
 func (t *Topic) alreadyClosed(ctx context.Context, r *reader, parts map[int32]extent, l *Letter) error {
-	e := &relay.SetupError{Kind: relay.SetupConflict, Thing: name(l), Reason: "skipped, already " + string(l.State)}
+	e := &event.SetupError{Kind: event.SetupConflict, Thing: name(l), Reason: "skipped, already " + string(l.State)}
 	if r.audited(ctx, l, parts) == nil && l.By != "" {
 		e.Reason = fmt.Sprintf("skipped, already %s at %s by %s", l.State, l.At.Format("2006-01-02 15:04:05Z"), l.By)
 	}

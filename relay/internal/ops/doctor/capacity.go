@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 )
 
@@ -51,7 +51,7 @@ func (c *Capacity) add(cfg *config.Config, listed bool) {
 // kafkaClients counts those that a relay uses for an outbox while it sends.
 func kafkaClients(cfg *config.Config, listed bool) int {
 	r := cfg.Relay
-	if r.Claim != relay.ClaimLanes {
+	if r.Claim != event.ClaimLanes {
 		return 1 + r.Flows
 	}
 	flows, perFlow := min(r.Flows, r.Lanes), 1

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -51,7 +51,7 @@ type doctor struct {
 	db          *sql.DB
 	box         store.Outbox     // nil if the table cannot be inspected
 	store       store.Queue      // of box
-	seen        []relay.EventRow // their topics are checked
+	seen        []event.EventRow // their topics are checked
 	routed      []string         // cached by eventTopics
 	hasRecent   bool             // eventTopics has found rows
 	allTopics   bool             // those rows show every topic

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -27,7 +27,7 @@ func (d *doctor) runningRelay(ctx context.Context) {
 	if d.Config.Relay.Delivery != config.ExactlyOnce {
 		d.Note("duplicates.delivery", "relay.delivery is at-least-once: a crash or a lost acknowledgment resends events")
 	}
-	if d.Config.Relay.Claim == relay.ClaimRows {
+	if d.Config.Relay.Claim == event.ClaimRows {
 		d.Note("order.mode", "relay.claim is rows: several relays, or a crash, can reorder a key; lanes and single cannot")
 	}
 	var reason string
@@ -48,8 +48,8 @@ func (d *doctor) runningRelay(ctx context.Context) {
 	}
 }
 
-func (d *doctor) sample(ctx context.Context, state relay.State) ([]relay.EventRow, error) {
-	rows, err := d.store.List(ctx, relay.Filter{States: []relay.State{state}, Limit: sampleRows})
+func (d *doctor) sample(ctx context.Context, state event.State) ([]event.EventRow, error) {
+	rows, err := d.store.List(ctx, event.Filter{States: []event.State{state}, Limit: sampleRows})
 	d.seen = append(d.seen, rows...)
 	return rows, err
 }
@@ -86,9 +86,9 @@ func (d *doctor) backlog(ctx context.Context) error {
 	}
 	for _, s := range []struct {
 		id    string
-		state relay.State
-		count relay.Count
-	}{{"events.failed", relay.StateFailed, n.Failed}, {"events.dead", relay.StateDead, n.Dead}} {
+		state event.State
+		count event.Count
+	}{{"events.failed", event.StateFailed, n.Failed}, {"events.dead", event.StateDead, n.Dead}} {
 		if s.count.Value == 0 {
 			continue
 		}
@@ -96,8 +96,8 @@ func (d *doctor) backlog(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(rows, func(e relay.EventRow) bool {
-			return e.State == relay.StateDead || e.RetryCount > 0 // a manual retry resets the count
+		if i := slices.IndexFunc(rows, func(e event.EventRow) bool {
+			return e.State == event.StateDead || e.RetryCount > 0 // a manual retry resets the count
 		}); i >= 0 {
 			e := &rows[i]
 			show := advice.Invocation{EventID: e.ID}.Complete("see the whole error and its remedy: postrider events show EVENT_ID")
@@ -126,8 +126,8 @@ func (d *doctor) nothingDue(ctx context.Context) bool {
 	if due, err := store.QueuedWork(ctx, d.store); err != nil || len(due) > 0 {
 		return false
 	}
-	failed, err := d.store.List(ctx, relay.Filter{States: []relay.State{relay.StateFailed}, Limit: sampleRows})
-	return err == nil && !slices.ContainsFunc(failed, func(e relay.EventRow) bool { return !sqlstore.NotDue(&e) })
+	failed, err := d.store.List(ctx, event.Filter{States: []event.State{event.StateFailed}, Limit: sampleRows})
+	return err == nil && !slices.ContainsFunc(failed, func(e event.EventRow) bool { return !sqlstore.NotDue(&e) })
 }
 
 // stalled finds what backlog cannot: unread log, and events without a creation time.
@@ -159,7 +159,7 @@ func (d *doctor) stallFix(ctx context.Context) string {
 }
 
 func (d *doctor) abandoned(ctx context.Context) error {
-	rows, err := d.sample(ctx, relay.StateAbandoned)
+	rows, err := d.sample(ctx, event.StateAbandoned)
 	if len(rows) == 0 {
 		return err
 	}
@@ -168,7 +168,7 @@ func (d *doctor) abandoned(ctx context.Context) error {
 		fix = fmt.Sprintf("a relay reclaims it once the older event %.100q of its key is sent or discarded", w.BlockedBy.EventID)
 	}
 	d.Add("events.abandoned", fmt.Sprintf("claims older than relay.claim_timeout (%s): %s, such as event %.100q", d.Config.Relay.ClaimTimeout,
-		ops.CountText(relay.Count{Value: int64(len(rows)), Exact: len(rows) < sampleRows}), rows[0].ID), fix)
+		ops.CountText(event.Count{Value: int64(len(rows)), Exact: len(rows) < sampleRows}), rows[0].ID), fix)
 	return nil
 }
 
@@ -219,7 +219,7 @@ func (d *doctor) postponed(ctx context.Context) error {
 	limit := now.Add(2 * slices.Max(append([]time.Duration{day / 2, retry.Backoff.Max}, retry.Schedule...)))
 	var ids []string
 	for _, e := range d.seen {
-		if e.State == relay.StateFailed {
+		if e.State == event.StateFailed {
 			ids = append(ids, string(e.Row))
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
@@ -21,7 +21,7 @@ const (
 )
 
 func (d *doctor) growth(ctx context.Context) error {
-	oldest, err := d.store.List(ctx, relay.Filter{Limit: sampleRows})
+	oldest, err := d.store.List(ctx, event.Filter{Limit: sampleRows})
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (d *doctor) growth(ctx context.Context) error {
 	old := 0
 	for _, e := range oldest {
 		switch sent := cmp.Or(e.SentAt, e.UpdatedAt, e.CreatedAt); {
-		case e.State != relay.StateSent:
+		case e.State != event.StateSent:
 			d.seen = append(d.seen, e)
 		case sent.IsZero() && limit > 0:
 			d.Skip("sent rows have no timestamp", "outbox.growing")
@@ -72,8 +72,8 @@ func (d *doctor) logOnlyGrowth(ctx context.Context) error {
 		d.Skip("in log-only mode, this needs a readable created_at column and applies only without retention.sent", "outbox.growing")
 		return nil
 	}
-	rows, err := table.SQL().List(ctx, relay.Filter{Limit: sampleRows})
-	old := len(slices.DeleteFunc(rows, func(row relay.EventRow) bool { return row.Age <= 30*day }))
+	rows, err := table.SQL().List(ctx, event.Filter{Limit: sampleRows})
+	old := len(slices.DeleteFunc(rows, func(row event.EventRow) bool { return row.Age <= 30*day }))
 	if old >= manyRows {
 		d.Add("outbox.growing", fmt.Sprintf("%d of %d sampled rows are more than 30d old, and retention.sent is not set", old, sampleRows),
 			"count the rows that a week's retention would delete: postrider prune --dry-run --set retention.sent=7d\n"+

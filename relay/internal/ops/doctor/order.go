@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -15,7 +15,7 @@ const hotKeyEvents = 200
 // newestEvents looks for duplicates and ordering problems in the newest rows.
 func (d *doctor) newestEvents(ctx context.Context) error {
 	a := d.store.SQL()
-	rows, err := a.Newest(ctx, relay.Filter{Limit: sampleRows})
+	rows, err := a.Newest(ctx, event.Filter{Limit: sampleRows})
 	if err != nil {
 		return err
 	}
@@ -35,8 +35,8 @@ func (d *doctor) newestEvents(ctx context.Context) error {
 	return nil
 }
 
-func (d *doctor) duplicateIDs(rows []relay.EventRow) {
-	first := map[string]relay.RowID{}
+func (d *doctor) duplicateIDs(rows []event.EventRow) {
+	first := map[string]event.RowID{}
 	for _, e := range rows {
 		if row, ok := first[e.ID]; ok && e.ID != "" {
 			d.Add("duplicates.event-id", fmt.Sprintf("rows %s and %s both have event id %.100q", row, e.Row, e.ID),
@@ -50,12 +50,12 @@ func (d *doctor) duplicateIDs(rows []relay.EventRow) {
 
 // routed is an event with the topic and key of its record.
 type routed struct {
-	relay.EventRow
+	event.EventRow
 	topic, key string
 }
 
 // route leaves out events whose partition does not depend on their key.
-func (d *doctor) route(rows []relay.EventRow) (events []routed) {
+func (d *doctor) route(rows []event.EventRow) (events []routed) {
 	router := d.Config.Router()
 	for _, e := range rows {
 		if to, failure := router.Route(&e.Event); failure == nil && to.Partition == nil && d.Config.Record.Partition == "" && !e.Discarded {
@@ -85,7 +85,7 @@ func (d *doctor) unstableKeys(events []routed) {
 func (d *doctor) changedPartitions(events []routed) {
 	previous := map[[2]string]routed{}
 	for _, e := range events {
-		if e.Receipt == nil || e.key == "" || e.State != relay.StateSent {
+		if e.Receipt == nil || e.key == "" || e.State != event.StateSent {
 			continue
 		}
 		key := [2]string{e.topic + " " + e.Receipt.Topic, e.key}

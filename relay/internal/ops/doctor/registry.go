@@ -3,7 +3,7 @@ package doctor
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 )
 
@@ -12,7 +12,7 @@ func (d *doctor) registry(ctx context.Context) error {
 	failures, err := encoder.CheckRegistry(ctx, &d.Config.Config, d.Config.Cluster, d.seen, func(problem, remedy string) { d.Add("registry.subject", problem, remedy) })
 	for _, f := range failures {
 		id := "registry.subject"
-		if f.Class == relay.ClassUnavailable {
+		if f.Class == event.ClassUnavailable {
 			id = "registry.connection"
 		}
 		d.Unreachable = d.Unreachable || f.Code == "SCHEMA_REGISTRY_UNAVAILABLE"

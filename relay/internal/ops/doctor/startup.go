@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/binding"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
@@ -24,7 +24,7 @@ func (d *doctor) openStore(ctx context.Context) error {
 	outbox, err := store.Open(preflight.WithReport(ctx, d.Report), d.Config, store.Check)
 	if err == nil {
 		d.box, d.store = outbox, outbox.Queue()
-	} else if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupPermission {
+	} else if setup := event.AsSetup(err); setup != nil && setup.Kind == event.SetupPermission {
 		d.Record("table.privileges", err)
 		return nil
 	}
@@ -48,7 +48,7 @@ func (d *doctor) withTableGrant(ctx context.Context, refused error) error {
 	if err == nil {
 		_ = outbox.Close()
 	}
-	if relay.AsSetup(err) == nil {
+	if event.AsSetup(err) == nil {
 		return refused
 	}
 	return err
@@ -124,7 +124,7 @@ func (d *doctor) kafka(ctx context.Context) error {
 		return nil
 	}
 	d.Config = store.WithLanes(ctx, d.Config)
-	site, joins := lineage.SiteOf(d.Config.Outbox.Name, "", nil), d.Config.Relay.Claim == relay.ClaimLanes
+	site, joins := lineage.SiteOf(d.Config.Outbox.Name, "", nil), d.Config.Relay.Claim == event.ClaimLanes
 	if d.store != nil {
 		if opened, err := store.NewSite(ctx, d.Config, d.store, nil); d.Record("table.open", err) {
 			site = opened
@@ -171,6 +171,6 @@ func (d *doctor) topics() []string {
 			d.Skip("no events from which to resolve "+template, "kafka.topic")
 		}
 	}
-	kept := slices.DeleteFunc(slices.Clone(d.seen), func(e relay.EventRow) bool { return e.Discarded })
+	kept := slices.DeleteFunc(slices.Clone(d.seen), func(e event.EventRow) bool { return e.Discarded })
 	return slices.Compact(slices.Sorted(slices.Values(append(configured.Checked, ops.RoutedTopics(&d.Config.Config, kept)...))))
 }

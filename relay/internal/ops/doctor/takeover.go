@@ -10,10 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/placement"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -64,7 +65,7 @@ func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics
 		return topics, nil
 	}
 	router, known, templates := d.Config.Router(), len(topics), false
-	for _, route := range append(router.Routes, relay.Route{}) {
+	for _, route := range append(router.Routes, record.Route{}) {
 		pattern, static := ops.TopicPattern(router, route)
 		templates = templates || !static
 		if static || router.Rename != nil || strings.Trim(pattern.String(), `^$.+\-_`) == "" {
@@ -84,14 +85,14 @@ func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics
 
 // unopenedRows reads a table that the relay cannot use yet, as before schema apply or the first start in log-only mode.
 // Other checks report its errors.
-func (d *doctor) unopenedRows(ctx context.Context) (rows []relay.EventRow) {
+func (d *doctor) unopenedRows(ctx context.Context) (rows []event.EventRow) {
 	if d.store != nil || d.db == nil || d.Periodic {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(topicSearch))
 	defer cancel()
 	read := func(table *sqlstore.Admin) (err error) {
-		rows, err = table.Newest(ctx, relay.Filter{Limit: sampleRows})
+		rows, err = table.Newest(ctx, event.Filter{Limit: sampleRows})
 		return err
 	}
 	if cfg := *d.Config; cfg.LogOnly() {

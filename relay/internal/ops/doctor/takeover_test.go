@@ -17,9 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -35,7 +36,7 @@ type cutover struct {
 	Options
 	cluster  *kfake.Cluster
 	producer *kgo.Client
-	rows     []relay.EventRow
+	rows     []event.EventRow
 	clock    time.Time
 	value    []byte
 }
@@ -171,7 +172,7 @@ func TestNoPartitionerIsRecommendedOnDoubtfulEvidence(t *testing.T) {
 		"just taken over": {"of 1000 sampled keys", func(c *cutover) { c.write(orders, 5000, crc32); c.write(orders, 3, murmur2) }},
 		"taken over":      {"moved already", func(c *cutover) { c.write(orders, 60, crc32); c.write(orders, 30, murmur2) }},
 		"topics disagree": {"but would move keys of " + users, func(c *cutover) {
-			c.rows = []relay.EventRow{{Event: relay.Event{Topic: users}}}
+			c.rows = []event.EventRow{{Event: event.Event{Topic: users}}}
 			c.write(orders, 60, crc32)
 			c.write(users, 10, murmur2)
 		}},
@@ -222,7 +223,7 @@ func TestTopicsBeyondTheSampleAreListedAsSkipped(t *testing.T) {
 		_, err := kadm.NewClient(c.producer).CreateTopic(t.Context(), 2, 1, nil, fmt.Sprint(i, "-events"))
 		require.NoError(t, err)
 	}
-	c.Config.Topic = relay.DefaultTopic
+	c.Config.Topic = record.DefaultTopic
 	require.Contains(t, fmt.Sprint(c.report().Skipped), "limit before "+users+";")
 }
 
@@ -232,7 +233,9 @@ func TestKeysAreNotReadWhereTheyCannotMatter(t *testing.T) {
 		"one partition":    func(c *cutover) { c.Config.Topic = "single" },
 		"partition column": func(c *cutover) { c.Config.Record.Partition = "shard" },
 		"route":            func(c *cutover) { c.Config.Routes = []config.Route{{Topic: orders, Partition: new(int32)}} },
-		"route's template": func(c *cutover) { c.Config.Routes = []config.Route{{Topic: relay.DefaultTopic, Partition: new(int32)}} },
+		"route's template": func(c *cutover) {
+			c.Config.Routes = []config.Route{{Topic: record.DefaultTopic, Partition: new(int32)}}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCutover(t, "admin")
@@ -249,7 +252,7 @@ func TestKeysAreNotReadWhereTheyCannotMatter(t *testing.T) {
 func TestExplicitPartitionOfAnotherTopicHidesNothing(t *testing.T) {
 	c := newCutover(t, "admin")
 	c.write(orders, 30, crc32)
-	c.Config.Routes = []config.Route{{Topic: relay.DefaultTopic, Partition: new(int32)}}
+	c.Config.Routes = []config.Route{{Topic: record.DefaultTopic, Partition: new(int32)}}
 	c.Config.Routes[0].Match.AggregateType = "User"
 	require.Contains(t, c.finding(), "crc32 fits")
 }
@@ -257,9 +260,9 @@ func TestExplicitPartitionOfAnotherTopicHidesNothing(t *testing.T) {
 func TestTemplateChoosesTopicsOnlyWhereRowsCannot(t *testing.T) {
 	c := newCutover(t, "admin")
 	c.write(orders, 30, crc32)
-	c.Config.Topic = relay.DefaultTopic
+	c.Config.Topic = record.DefaultTopic
 	require.Contains(t, c.note(), "fits this outbox's template")
-	c.rows = []relay.EventRow{{Event: relay.Event{AggregateType: "User"}}}
+	c.rows = []event.EventRow{{Event: event.Event{AggregateType: "User"}}}
 	c.requireSilence()
 	c.Config.Relay.AfterSend = "delete"
 	require.Contains(t, c.note(), "fits this outbox's template")
@@ -356,7 +359,7 @@ func TestReceiptsOutweighAnotherProducersKeys(t *testing.T) {
 	for sentWith, want := range map[partitioner.Name]string{partitioner.Murmur2: "keep record.partitioner", partitioner.CRC32: "set record.partitioner: crc32"} {
 		c.rows = nil
 		for _, key := range []string{"a", "b", "c"} {
-			c.rows = append(c.rows, relay.EventRow{Event: relay.Event{Key: &key}, Receipt: &relay.Receipt{Partition: sentWith.Of([]byte(key), 6)}})
+			c.rows = append(c.rows, event.EventRow{Event: event.Event{Key: &key}, Receipt: &event.Receipt{Partition: sentWith.Of([]byte(key), 6)}})
 		}
 		report := map[partitioner.Name]func() string{partitioner.Murmur2: c.note, partitioner.CRC32: c.finding}[sentWith]
 		require.Contains(t, report(), want)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -41,9 +41,9 @@ func (d *doctor) eventTopics(ctx context.Context) []string {
 func (d *doctor) nameFailedEvents() {
 	router := d.Config.Router()
 	for _, f := range d.Findings {
-		i := slices.IndexFunc(d.seen, func(e relay.EventRow) bool {
+		i := slices.IndexFunc(d.seen, func(e event.EventRow) bool {
 			to, _ := router.Route(&e.Event)
-			failed := e.State == relay.StateFailed || e.State == relay.StateDead && !e.Discarded
+			failed := e.State == event.StateFailed || e.State == event.StateDead && !e.Discarded
 			return failed && f.Topic != "" && f.Topic == to.Topic
 		})
 		if i < 0 {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/postrider/postrider/internal/offsetmeta"
 	"github.com/postrider/postrider/internal/position"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -43,7 +43,7 @@ func (g Group) Find(ctx context.Context) (found []Gap, unseen []string, err erro
 		return nil, nil, fmt.Errorf("read inbox_watermarks: %w", err)
 	}
 	if delete(rows, position.SinceRow); len(rows) == 0 {
-		return nil, nil, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "group " + g.Table.Group, Reason: "has no positions in this database",
+		return nil, nil, &event.SetupError{Kind: event.SetupNotFound, Thing: "group " + g.Table.Group, Reason: "has no positions in this database",
 			Fix: "set database.url to the consumer's database\nif the consumer has not run since its upgrade, start it first"}
 	}
 	topics, err := g.Kafka.ListTopics(ctx)
@@ -106,7 +106,7 @@ func (g Group) Accept(ctx context.Context, found []Gap) error {
 	}
 	rows, err := g.Table.Read(ctx, g.DB)
 	if err == nil && slices.ContainsFunc(found, func(gap Gap) bool { return rows[gap.row] <= gap.Last }) {
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "inbox_watermarks", Reason: "was restored or emptied meanwhile", Fix: "run the command again"}
+		return &event.SetupError{Kind: event.SetupConflict, Thing: "inbox_watermarks", Reason: "was restored or emptied meanwhile", Fix: "run the command again"}
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -43,7 +43,7 @@ func TestHealth(t *testing.T) {
 		{"warning log_fallback", func(v *Overview) { v.Relay.State = api.SourceFallback }},
 		{"warning log_behind", func(v *Overview) { v.Log.Value.RetainedBytes = 2 << 30 }},
 	} {
-		v := &Overview{Relay: api.RelayStatus{State: "polling"}, Backlog: fresh[Backlog](), UnknownStatus: fresh[relay.Count](),
+		v := &Overview{Relay: api.RelayStatus{State: "polling"}, Backlog: fresh[Backlog](), UnknownStatus: fresh[event.Count](),
 			Kafka: fresh[struct{}](), Lanes: fresh[Lanes](), Log: fresh[store.SourceStatus]()}
 		c.change(v)
 		health := assess(v)

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
@@ -39,7 +39,7 @@ type Overview struct {
 	Relay         api.RelayStatus             `json:"relay"`
 	History       []Point                     `json:"history"`
 	Backlog       *Sample[Backlog]            `json:"backlog"`
-	UnknownStatus *Sample[relay.Count]        `json:"unknown_status"`
+	UnknownStatus *Sample[event.Count]        `json:"unknown_status"`
 	Kafka         *Sample[struct{}]           `json:"kafka"`
 	Lanes         *Sample[Lanes]              `json:"lanes,omitempty"`
 	Log           *Sample[store.SourceStatus] `json:"log,omitempty"`
@@ -60,7 +60,7 @@ type Monitor struct {
 	o Options
 
 	backlog   sampler[Backlog]
-	unknown   sampler[relay.Count]
+	unknown   sampler[event.Count]
 	kafka     sampler[struct{}]
 	lanes     sampler[Lanes]
 	log       sampler[store.SourceStatus]
@@ -86,7 +86,7 @@ func New(o Options) *Monitor {
 	m.topics = NewTopicFinder(o.Config, o.Traffic, o.Watcher.Groups, m.withStore)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.backlog = sampler[Backlog]{interval: 3 * s, retry: 3 * s, timeout: 10 * s, query: m.readBacklog}
-	m.unknown = sampler[relay.Count]{interval: 60 * s, retry: 30 * s, timeout: 3 * s, query: m.countUnknown}
+	m.unknown = sampler[event.Count]{interval: 60 * s, retry: 30 * s, timeout: 3 * s, query: m.countUnknown}
 	m.kafka = sampler[struct{}]{interval: 10 * s, retry: 3 * s, timeout: 10 * s, query: m.pingKafka}
 	m.lanes = sampler[Lanes]{interval: 15 * s, retry: 3 * s, timeout: 15 * s, query: m.readLanes}
 	m.log = sampler[store.SourceStatus]{interval: 15 * s, retry: 10 * s, timeout: 15 * s, query: m.readLog}
@@ -100,7 +100,7 @@ func New(o Options) *Monitor {
 func (m *Monitor) Traffic() *Traffic { return m.o.Traffic }
 
 // Counts returns the latest bounded counts by state, or nil.
-func (m *Monitor) Counts() *relay.Counts {
+func (m *Monitor) Counts() *event.Counts {
 	m.mu.Lock()
 	m.backlog.refresh(m.ctx, &m.queries)
 	m.mu.Unlock()
@@ -111,12 +111,12 @@ func (m *Monitor) Counts() *relay.Counts {
 }
 
 // DeadLetters returns the latest count of the consumers' open dead letters, or nil.
-func (m *Monitor) DeadLetters() *relay.Count {
+func (m *Monitor) DeadLetters() *event.Count {
 	m.mu.Lock()
 	m.consumers.refresh(m.ctx, &m.queries)
 	m.mu.Unlock()
 	if c := m.consumers.awaitFor(2 * time.Second); c.Value != nil && !c.Stale {
-		return &relay.Count{Value: c.Value.DeadLetters, Exact: !c.Value.Partial}
+		return &event.Count{Value: c.Value.DeadLetters, Exact: !c.Value.Partial}
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func (m *Monitor) Close() {
 
 // read returns the parts that health depends on. Only viewers learn of the dead letters of groups that are not declared.
 func (m *Monitor) read(details bool) Overview {
-	lanes, log := m.o.Config.Relay.Claim == relay.ClaimLanes, store.LogPosition.RuledOut(&m.o.Config.Config) == nil
+	lanes, log := m.o.Config.Relay.Claim == event.ClaimLanes, store.LogPosition.RuledOut(&m.o.Config.Config) == nil
 	m.mu.Lock()
 	m.backlog.refresh(m.ctx, &m.queries)
 	m.unknown.refresh(m.ctx, &m.queries)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
@@ -23,14 +23,14 @@ const countBound = 10_000
 
 // Backlog counts the unsent events of the whole table; in log-only mode, of the parked table.
 type Backlog struct {
-	Pending          relay.Count `json:"pending"` // NEW, SENDING and FAILED
-	Scheduled        relay.Count `json:"scheduled"`
-	Failed           relay.Count `json:"failed"`
-	Dead             relay.Count `json:"dead"`
-	BlockedKeys      relay.Count `json:"blocked_keys"`
+	Pending          event.Count `json:"pending"` // NEW, SENDING and FAILED
+	Scheduled        event.Count `json:"scheduled"`
+	Failed           event.Count `json:"failed"`
+	Dead             event.Count `json:"dead"`
+	BlockedKeys      event.Count `json:"blocked_keys"`
 	OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
 
-	counts     relay.Counts
+	counts     event.Counts
 	datedAhead bool
 }
 
@@ -82,7 +82,7 @@ func (m *Monitor) pingKafka(ctx context.Context) (struct{}, error) {
 }
 
 func (m *Monitor) readBacklog(ctx context.Context) (Backlog, error) {
-	var n relay.Counts
+	var n event.Counts
 	var ahead bool
 	err := m.withStore(ctx, func(queue store.Queue) (err error) {
 		if n, err = queue.Counts(ctx, countBound); err == nil {
@@ -90,12 +90,12 @@ func (m *Monitor) readBacklog(ctx context.Context) (Backlog, error) {
 		}
 		return err
 	})
-	pending := relay.Count{Value: n.New.Value + n.Sending.Value + n.Failed.Value, Exact: n.New.Exact && n.Sending.Exact && n.Failed.Exact}
+	pending := event.Count{Value: n.New.Value + n.Sending.Value + n.Failed.Value, Exact: n.New.Exact && n.Sending.Exact && n.Failed.Exact}
 	return Backlog{Pending: pending, Scheduled: n.Scheduled, Failed: n.Failed, Dead: n.Dead, BlockedKeys: n.BlockedKeys,
 		OldestPendingAge: n.OldestPendingAge.Seconds(), counts: n, datedAhead: ahead}, err
 }
 
-func (m *Monitor) countUnknown(ctx context.Context) (n relay.Count, err error) {
+func (m *Monitor) countUnknown(ctx context.Context) (n event.Count, err error) {
 	m.backlog.await() // the backlog gets the connection first
 	err = m.withStore(ctx, func(queue store.Queue) (err error) {
 		n, err = queue.CountUnknown(ctx)

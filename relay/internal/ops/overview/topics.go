@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -81,7 +81,7 @@ func (f *TopicFinder) followDeadLetters(ctx context.Context, browse ops.Browse, 
 // withEvents does not call use if the table cannot be opened: the other topics are useful without the database.
 func (f *TopicFinder) withEvents(ctx context.Context, use func(ops.Browse)) {
 	if !f.cfg.LogOnly() {
-		use(func(ctx context.Context, filter relay.Filter, w sqlstore.Window) (page sqlstore.Listing, err error) {
+		use(func(ctx context.Context, filter event.Filter, w sqlstore.Window) (page sqlstore.Listing, err error) {
 			err = f.withStore(ctx, func(queue store.Queue) (err error) {
 				page, err = queue.SQL().Browse(ctx, filter, w)
 				return err

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -49,7 +49,7 @@ func NewTraffic() *Traffic {
 }
 
 // Sent implements hooks.Observer.
-func (t *Traffic) Sent(_ *relay.Event, r relay.Receipt, commitToAck, sendToAck time.Duration) {
+func (t *Traffic) Sent(_ *event.Event, r event.Receipt, commitToAck, sendToAck time.Duration) {
 	t.mu.Lock()
 	t.advance()
 	t.sent++
@@ -59,7 +59,7 @@ func (t *Traffic) Sent(_ *relay.Event, r relay.Receipt, commitToAck, sendToAck t
 }
 
 // Failed implements hooks.Observer.
-func (t *Traffic) Failed(*relay.Event, *relay.Failure, relay.State) {
+func (t *Traffic) Failed(*event.Event, *event.Failure, event.State) {
 	t.mu.Lock()
 	t.advance()
 	t.failed++

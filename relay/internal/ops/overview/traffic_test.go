@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestTraffic_KeepsRatesAndQuantilesForOneWindow(t *testing.T) {
@@ -15,12 +15,12 @@ func TestTraffic_KeepsRatesAndQuantilesForOneWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		traffic := NewTraffic()
 		for ms := range time.Duration(1000) {
-			traffic.Sent(nil, relay.Receipt{}, ms*time.Millisecond, 0)
+			traffic.Sent(nil, event.Receipt{}, ms*time.Millisecond, 0)
 		}
 		time.Sleep(Step)
-		traffic.Failed(nil, &relay.Failure{}, relay.StateFailed)
+		traffic.Failed(nil, &event.Failure{}, event.StateFailed)
 		time.Sleep(Step)
-		traffic.Sent(nil, relay.Receipt{}, 0, time.Second)
+		traffic.Sent(nil, event.Receipt{}, 0, time.Second)
 		time.Sleep(Step)
 
 		points := traffic.history()
@@ -31,7 +31,7 @@ func TestTraffic_KeepsRatesAndQuantilesForOneWindow(t *testing.T) {
 		require.Equal(t, Point{Time: points[0].Time.Add(Step), Failed: .5}, points[1])
 		require.InEpsilon(t, 1, *points[2].P50, .07, "a table without created_at")
 
-		traffic.Sent(nil, relay.Receipt{}, 0, 0)
+		traffic.Sent(nil, event.Receipt{}, 0, 0)
 		time.Sleep(1000 * time.Hour)
 		points = traffic.history()
 		require.Len(t, points, maxPoints)

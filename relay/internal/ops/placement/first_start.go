@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -31,7 +31,7 @@ func Refuse(ctx context.Context, cfg *store.Target, outbox store.Outbox, log *sl
 	}
 	ctx, cancel := context.WithTimeout(ctx, topicTime+sampleTime)
 	defer cancel()
-	page, _ := ops.BrowseRows(&cfg.Config, outbox)(ctx, relay.Filter{Limit: topicRows}, sqlstore.Window{Rows: topicRows, Until: time.Now().Add(topicTime)})
+	page, _ := ops.BrowseRows(&cfg.Config, outbox)(ctx, event.Filter{Limit: topicRows}, sqlstore.Window{Rows: topicRows, Until: time.Now().Add(topicTime)})
 	names := append(ops.ConfiguredTopics(&cfg.Config).Routed, ops.RoutedTopics(&cfg.Config, page.Rows)...)
 	if len(names) == 0 {
 		return nil
@@ -58,5 +58,5 @@ func Refuse(ctx context.Context, cfg *store.Target, outbox store.Outbox, log *sl
 		return nil
 	}
 	f := check.Findings[0]
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "record.partitioner", Reason: "is not set; " + f.Evidence, Fix: strings.Join(f.Fix, "\n")}
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "record.partitioner", Reason: "is not set; " + f.Evidence, Fix: strings.Join(f.Fix, "\n")}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -51,7 +51,7 @@ func (t Topic) Caveat() string {
 type Check struct {
 	*preflight.Report
 	Config *store.Target
-	Rows   []relay.EventRow // a sample of the outbox
+	Rows   []event.EventRow // a sample of the outbox
 }
 
 type topicSample struct {
@@ -110,7 +110,7 @@ func (c Check) hasExplicitPartitions(topic string) bool {
 			explicit = true
 		}
 	}
-	return explicit && slices.ContainsFunc(c.Rows, func(e relay.EventRow) bool { // The topic may be renamed, or a row's own.
+	return explicit && slices.ContainsFunc(c.Rows, func(e event.EventRow) bool { // The topic may be renamed, or a row's own.
 		to, _ := router.Route(&e.Event)
 		return to.Topic == topic && to.Partition != nil
 	})

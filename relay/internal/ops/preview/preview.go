@@ -11,8 +11,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -30,8 +31,8 @@ type previewer struct {
 	Options
 	report   Report
 	cfg      *store.Target
-	router   relay.Router
-	encoder  relay.Encoder
+	router   record.Router
+	encoder  record.Encoder
 	maxBytes int
 	now      time.Time // by the database clock
 	skipAll  bool
@@ -83,11 +84,11 @@ func Run(ctx context.Context, cfg *store.Target, o Options) (_ *Report, err erro
 func (p *previewer) note(notes ...string) { p.report.Notes = append(p.report.Notes, notes...) }
 
 // add takes the next row in sending order. A row beyond Scan only shows that there are more.
-func (p *previewer) add(row *relay.EventRow) {
-	if p.scanned++; p.scanned > p.Scan || row.Discarded || row.State == relay.StateSent || row.State == relay.StateUnknown {
+func (p *previewer) add(row *event.EventRow) {
+	if p.scanned++; p.scanned > p.Scan || row.Discarded || row.State == event.StateSent || row.State == event.StateUnknown {
 		return
 	}
-	if row.State == relay.StateDead {
+	if row.State == event.StateDead {
 		p.block(row, Hold, "dead")
 		return
 	}
@@ -112,20 +113,20 @@ func (p *previewer) add(row *relay.EventRow) {
 }
 
 // describe routes and encodes an event. After a failure it returns what is known so far.
-func (p *previewer) describe(event *relay.Event) (Event, *relay.Failure) {
-	to, failure := p.router.Route(event)
-	e := Event{ID: text(string(event.Row)), EventID: text(event.ID), EventType: text(event.Type),
+func (p *previewer) describe(row *event.Event) (Event, *event.Failure) {
+	to, failure := p.router.Route(row)
+	e := Event{ID: text(string(row.Row)), EventID: text(row.ID), EventType: text(row.Type),
 		Topic: text(to.Topic), Partition: to.Partition, Headers: []string{}}
 	if to.Key != nil {
 		e.Key = new(text(*to.Key))
 	}
-	if event.Malformed != nil {
-		failure = &relay.Failure{Code: "ROW_MALFORMED", Text: event.Malformed.Error()}
+	if row.Malformed != nil {
+		failure = &event.Failure{Code: "ROW_MALFORMED", Text: row.Malformed.Error()}
 	}
 	if failure != nil {
 		return e, failure
 	}
-	record, failure := p.encoder.Encode(event, to)
+	record, failure := p.encoder.Encode(row, to)
 	if failure != nil {
 		return e, failure
 	}
@@ -137,13 +138,13 @@ func (p *previewer) describe(event *relay.Event) (Event, *relay.Failure) {
 		e.ValueBytes = new(len(record.Value))
 	}
 	if e.Bytes = recordsize.BatchOverhead + recordsize.Of(&record); e.Bytes > p.maxBytes {
-		return e, &relay.Failure{Code: "MESSAGE_TOO_LARGE", Text: fmt.Sprintf("record is %d bytes, client limit %d (max.request.size)", e.Bytes, p.maxBytes)}
+		return e, &event.Failure{Code: "MESSAGE_TOO_LARGE", Text: fmt.Sprintf("record is %d bytes, client limit %d (max.request.size)", e.Bytes, p.maxBytes)}
 	}
 	return e, nil
 }
 
 // outcome reports a rejection even behind a blocking event, so that one dry run finds all of them.
-func (p *previewer) outcome(row *relay.EventRow, failure *relay.Failure) (_ Outcome, reason string) {
+func (p *previewer) outcome(row *event.EventRow, failure *event.Failure) (_ Outcome, reason string) {
 	var earlier blocker
 	if row.Key != nil {
 		earlier = p.blocked[sha256.Sum256([]byte(*row.Key))]
@@ -156,11 +157,11 @@ func (p *previewer) outcome(row *relay.EventRow, failure *relay.Failure) (_ Outc
 		return Reject, ""
 	case earlier.outcome != "":
 		return earlier.outcome, earlier.reason
-	case row.State == relay.StateSending:
+	case row.State == event.StateSending:
 		p.block(row, Wait, "claimed")
 		return Wait, "claimed; sent once the claim has expired"
 	case row.NextRetryAt.After(p.now):
-		if row.State == relay.StateFailed { // a scheduled event does not block its key
+		if row.State == event.StateFailed { // a scheduled event does not block its key
 			p.block(row, Wait, "failed")
 		} else if row.BlocksKey {
 			p.block(row, Wait, "future")
@@ -171,8 +172,8 @@ func (p *previewer) outcome(row *relay.EventRow, failure *relay.Failure) (_ Outc
 	return Send, ""
 }
 
-func (p *previewer) block(row *relay.EventRow, outcome Outcome, state string) {
-	if row.Key == nil || outcome == Hold && p.cfg.Relay.Retry.OnDead == relay.OnDeadSkip {
+func (p *previewer) block(row *event.EventRow, outcome Outcome, state string) {
+	if row.Key == nil || outcome == Hold && p.cfg.Relay.Retry.OnDead == event.OnDeadSkip {
 		return
 	}
 	if key := sha256.Sum256([]byte(*row.Key)); p.blocked[key].outcome != Hold {

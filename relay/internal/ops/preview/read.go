@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -50,21 +50,21 @@ func (p *previewer) readStore(ctx context.Context) error {
 	if p.now, err = admin.CurrentTime(ctx); err != nil {
 		return err
 	}
-	expired, err := admin.List(ctx, relay.Filter{States: []relay.State{relay.StateAbandoned}, Limit: p.Scan + 1})
+	expired, err := admin.List(ctx, event.Filter{States: []event.State{event.StateAbandoned}, Limit: p.Scan + 1})
 	if err != nil {
 		return err
 	}
-	abandoned := map[relay.RowID]bool{}
+	abandoned := map[event.RowID]bool{}
 	for i := range expired {
 		abandoned[expired[i].Row] = true
 	}
-	unsent := relay.Filter{States: []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed}, Limit: p.Scan + 1}
-	if p.cfg.Relay.Retry.OnDead != relay.OnDeadSkip {
-		unsent.States = append(unsent.States, relay.StateDead)
+	unsent := event.Filter{States: []event.State{event.StateNew, event.StateSending, event.StateFailed}, Limit: p.Scan + 1}
+	if p.cfg.Relay.Retry.OnDead != event.OnDeadSkip {
+		unsent.States = append(unsent.States, event.StateDead)
 	}
-	return admin.Walk(ctx, unsent, func(row *relay.EventRow) error {
+	return admin.Walk(ctx, unsent, func(row *event.EventRow) error {
 		if abandoned[row.Row] { // a relay takes it over at once
-			row.State, row.NextRetryAt = relay.StateNew, time.Time{}
+			row.State, row.NextRetryAt = event.StateNew, time.Time{}
 		}
 		p.add(row)
 		return nil
@@ -96,7 +96,7 @@ func (p *previewer) noteLeftState(ctx context.Context, queue store.Queue) error 
 
 func (p *previewer) readSnapshot(ctx context.Context) error {
 	p.skipAll = p.cfg.Relay.Snapshot == config.SnapshotNever
-	err := store.WalkSnapshot(ctx, p.cfg, func(row *relay.EventRow) bool {
+	err := store.WalkSnapshot(ctx, p.cfg, func(row *event.EventRow) bool {
 		p.add(row)
 		return p.scanned <= p.Scan
 	})

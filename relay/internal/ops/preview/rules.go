@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/typename"
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // ruleUse finds the event types and paths of a field rule that no event has, which are probably misspelled.
@@ -36,7 +36,7 @@ func newRuleUse(rule protect.Rule) *ruleUse {
 	return u
 }
 
-func (p *previewer) matchRules(e *relay.Event) {
+func (p *previewer) matchRules(e *event.Event) {
 	named := slices.ContainsFunc(p.rules, func(u *ruleUse) bool { return slices.Contains(u.types, e.Type) })
 	for _, u := range p.rules {
 		u.add(e, named)
@@ -44,7 +44,7 @@ func (p *previewer) matchRules(e *relay.Event) {
 }
 
 // add ignores the case of the event's type unless some rule has named it exactly, as the rules do.
-func (u *ruleUse) add(e *relay.Event, named bool) {
+func (u *ruleUse) add(e *event.Event, named bool) {
 	same := func(name string) bool {
 		return name == "*" || slices.Contains(typename.Spellings(name), e.Type) ||
 			!named && strings.EqualFold(name, strings.TrimSpace(e.Type))

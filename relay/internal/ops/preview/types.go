@@ -3,7 +3,7 @@ package preview
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -18,7 +18,7 @@ type Types struct {
 // then the rows that a snapshot would.
 func CountTypes(ctx context.Context, cfg *store.Target, scan int) (*Types, error) {
 	t, router := &Types{Events: map[string]map[string]int{}, Complete: true}, cfg.Router()
-	add := func(e *relay.Event, receipt *relay.Receipt) (more bool) {
+	add := func(e *event.Event, receipt *event.Receipt) (more bool) {
 		if t.Complete = t.Scanned < scan; !t.Complete {
 			return false
 		}
@@ -39,12 +39,12 @@ func CountTypes(ctx context.Context, cfg *store.Target, scan int) (*Types, error
 		counted[rows[i].ID] = add(&rows[i].Event, rows[i].Receipt)
 	}
 	if err == nil && store.LogPosition.RuledOut(&cfg.Config) == nil && t.Complete {
-		err = store.WalkSnapshot(ctx, cfg, func(e *relay.EventRow) bool { return counted[e.ID] || add(&e.Event, nil) })
+		err = store.WalkSnapshot(ctx, cfg, func(e *event.EventRow) bool { return counted[e.ID] || add(&e.Event, nil) })
 	}
 	return t, err
 }
 
-func newest(ctx context.Context, cfg *store.Target, limit int) ([]relay.EventRow, error) {
+func newest(ctx context.Context, cfg *store.Target, limit int) ([]event.EventRow, error) {
 	if ok, err := store.HasQueue(ctx, cfg); err != nil || !ok {
 		return nil, err
 	}
@@ -53,5 +53,5 @@ func newest(ctx context.Context, cfg *store.Target, limit int) ([]relay.EventRow
 		return nil, err
 	}
 	defer func() { _ = outbox.Close() }()
-	return outbox.Queue().SQL().Newest(ctx, relay.Filter{Limit: limit})
+	return outbox.Queue().SQL().Newest(ctx, event.Filter{Limit: limit})
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -33,7 +33,7 @@ func CollidingIDs(l *config.Loaded) (problems config.Problems) {
 // idSpace names the space in which an outbox's event ids must be unique, if they are a prefix and a row id. It is
 // empty otherwise, and for presets whose row ids are unique across tables.
 func idSpace(c *config.Config) string {
-	isRowID := func(c relay.Columns) bool { return c.ID != "" && (c.EventID == "" || c.EventID == c.ID) }
+	isRowID := func(c event.Columns) bool { return c.ID != "" && (c.EventID == "" || c.EventID == c.ID) }
 	if c.Outbox.EventIDPrefix == "" || !isRowID(c.Outbox.Columns) || isRowID(mapping.Presets[c.Outbox.Preset].Columns) {
 		return ""
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/db/unique"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -34,7 +34,7 @@ func (r *Roster) checkProtection(o *Outbox) error {
 				continue
 			}
 			if lost := protection(other).MissingFrom(protection(o.Loaded)); len(lost) > 0 {
-				return &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox " + o.Outbox.Name,
+				return &event.SetupError{Kind: event.SetupConflict, Thing: "outbox " + o.Outbox.Name,
 					Reason: fmt.Sprintf("is not published, because %s lacks protection that %s gives to the same table: %s", o.Label, e.Label, strings.Join(lost, ", ")),
 					Fix:    "leave the tenant out of one entry with discover.except"}
 			}

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/unique"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -22,7 +22,7 @@ import (
 const discoveryTimeout = 15 * time.Second
 
 // ErrNoMatch is reported for a pattern that matches nothing, since a typo or a lost privilege would otherwise be silent.
-var ErrNoMatch = &relay.SetupError{Kind: relay.SetupNotFound, Thing: "pattern", Reason: "matches no schema or database",
+var ErrNoMatch = &event.SetupError{Kind: event.SetupNotFound, Thing: "pattern", Reason: "matches no schema or database",
 	Fix: "create the first tenant\nor check the pattern, which is case-sensitive, and this user's privileges"}
 
 // Outbox is a listed or discovered outbox.
@@ -161,7 +161,7 @@ func (r *Roster) List(withEmpty bool) (outboxes []Outbox, problems []error) {
 		} else if len(outboxes) == config.MaxOutboxes {
 			beyond++
 		} else if c := accepted.Add(o.claims()); c != nil {
-			err := &relay.SetupError{Kind: relay.SetupConflict, Thing: c.Key, Reason: c.Reason + "; the second is refused",
+			err := &event.SetupError{Kind: event.SetupConflict, Thing: c.Key, Reason: c.Reason + "; the second is refused",
 				Fix: "leave the second out with discover.except, and list it with settings of its own if you need both"}
 			winner := &outboxes[slices.IndexFunc(outboxes, func(o Outbox) bool { return o.Outbox.Name == c.Winner })]
 			problems, winner.Rivals = append(problems, err), append(winner.Rivals, err)
@@ -170,7 +170,7 @@ func (r *Roster) List(withEmpty bool) (outboxes []Outbox, problems []error) {
 		}
 	}
 	if beyond > 0 {
-		problems = append(problems, &relay.SetupError{Kind: relay.SetupUsage, Thing: "outboxes",
+		problems = append(problems, &event.SetupError{Kind: event.SetupUsage, Thing: "outboxes",
 			Reason: fmt.Sprintf("%d tenants are left out, because the limit is %d outboxes", beyond, config.MaxOutboxes),
 			Fix:    "split the pattern over several deployments"})
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -30,7 +30,7 @@ func (t *TableOwners) Claim(ctx context.Context, o Outbox, table store.Queue) (r
 	defer t.mu.Unlock()
 	for _, address := range addresses {
 		if other, taken := t.owners[[2]string{address, identity}]; taken {
-			return nil, &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox.table",
+			return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "outbox.table",
 				Reason: fmt.Sprintf("outboxes %q (%s) and %q (%s) use the same table", other.Outbox.Name, other.Label, o.Outbox.Name, o.Label),
 				Fix:    "remove one of them, or correct its database.url or outbox.table"}
 		}

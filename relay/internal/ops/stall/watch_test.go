@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -37,8 +37,8 @@ func TestAnOutageAfterSkippedScansIsNoStall(t *testing.T) {
 
 		tracker, never := condition.NewTracker(api.NewMetrics("", "")), func() bool { return false }
 		var down atomic.Bool
-		tracker.Run(func() relay.Status {
-			return relay.Status{Active: true, LastAck: time.Now(), DatabaseTrouble: map[bool]string{true: "unreachable"}[down.Load()]}
+		tracker.Run(func() event.Status {
+			return event.Status{Active: true, LastAck: time.Now(), DatabaseTrouble: map[bool]string{true: "unreachable"}[down.Load()]}
 		})
 		w := &Watcher{Detector: new(Detector), Limit: Limit(&cfg), Queue: opened.Queue(), Condition: tracker, Log: slog.New(slog.DiscardHandler),
 			UnreadLog: func() []store.Work { return nil }, Idle: never, StandsBy: never}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/lanes"
@@ -162,7 +162,7 @@ func (c *Checks) checkWrite(ctx context.Context) error {
 	}
 	if c.Group != nil {
 		err := check(c.Group.Topic())
-		c.Group.DeclineLanes(relay.AsSetup(err) != nil)
+		c.Group.DeclineLanes(event.AsSetup(err) != nil)
 		return err
 	}
 	return c.Kafka.WithControlTopic(c.Config.Outbox.Name, nil, check)

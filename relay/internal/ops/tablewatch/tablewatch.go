@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -58,7 +58,7 @@ func (w *Watcher) CheckIDOrder(ctx context.Context) {
 	if !ops.OrdersByIDAlone(w.Config, w.Outbox.Queue().SQL()) {
 		return
 	}
-	rows, _ := w.Outbox.Queue().SQL().Newest(ctx, relay.Filter{Limit: idOrderSample}) // The poller reports database errors.
+	rows, _ := w.Outbox.Queue().SQL().Newest(ctx, event.Filter{Limit: idOrderSample}) // The poller reports database errors.
 	if problem := ops.IDBlocks(w.Outbox.Queue().SQL(), rows); problem != "" {
 		w.Log.Warn("outbox table warning", "warning", problem+"; "+ops.FixIDBlocks)
 	}

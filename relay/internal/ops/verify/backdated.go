@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 )
 
@@ -12,7 +12,7 @@ const undatedNote = "some events count as expired by their record.timestamp, and
 	"if that was recently, raise the topic's retention.ms and run postrider verify --repair"
 
 // sentAt returns the latest time that a sent row shows, in milliseconds, and whether it is that of the sending.
-func (c *Checker) sentAt(row *relay.EventRow) (millis int64, exact bool) {
+func (c *Checker) sentAt(row *event.EventRow) (millis int64, exact bool) {
 	switch marks := !c.cfg.LogOnly(); {
 	case marks && row.Receipt == nil && c.cfg.Table().Columns.KafkaOffset != "": // a change of mode marked it, at any time after the sending
 		return row.CreatedAt.UnixMilli(), false

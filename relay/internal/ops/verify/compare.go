@@ -11,8 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
@@ -91,7 +92,7 @@ func (c *Checker) addHeader(e *entry, name string, value []byte) {
 }
 
 // destination is a row's route, but with the topic of its receipt, because routes may have changed since.
-func (c *Checker) destination(row *relay.EventRow) (relay.Destination, *relay.Failure) {
+func (c *Checker) destination(row *event.EventRow) (record.Destination, *event.Failure) {
 	to, failure := c.router.Route(&row.Event)
 	if row.Receipt != nil && row.Receipt.Topic != "" {
 		to.Topic, failure = row.Receipt.Topic, nil
@@ -100,7 +101,7 @@ func (c *Checker) destination(row *relay.EventRow) (relay.Destination, *relay.Fa
 }
 
 // expected summarizes the record that a relay with this configuration builds from the row. It also returns its key.
-func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
+func (c *Checker) expected(row *event.EventRow) (*entry, []byte, error) {
 	if row.Malformed != nil {
 		return nil, nil, row.Malformed
 	}
@@ -113,7 +114,7 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 		encoder.Convert = c.converter.ConvertForComparison
 	}
 	record, failure := encoder.Encode(&row.Event, to)
-	if failure != nil && failure.Class == relay.ClassUnavailable {
+	if failure != nil && failure.Class == event.ClassUnavailable {
 		return nil, nil, unavailable(failure)
 	} else if failure != nil {
 		return nil, nil, errors.New(failure.Text)
@@ -150,8 +151,8 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 }
 
 // unavailable is the error for an event that cannot be encoded for now. It says nothing about the event.
-func unavailable(f *relay.Failure) error {
-	return &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "schema_registry.url", Reason: f.Text, Fix: f.Hint}
+func unavailable(f *event.Failure) error {
+	return &event.SetupError{Kind: event.SetupUnreachable, Thing: "schema_registry.url", Reason: f.Text, Fix: f.Hint}
 }
 
 // identifiable fails if records cannot be told apart, since every event would then look missing.
@@ -159,7 +160,7 @@ func (c *Checker) identifiable() error {
 	if c.converter == nil || c.converter.IDHeader() != "" {
 		return nil
 	}
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "record.headers.omit", Reason: "leaves no header with the event id, so records cannot be matched with rows",
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "record.headers.omit", Reason: "leaves no header with the event id, so records cannot be matched with rows",
 		Fix: `add one to record.headers.add, such as {name: eventId, value: "${event_id}"}`}
 }
 
@@ -176,7 +177,7 @@ func (c *Checker) observed(r *kgo.Record) *entry {
 			debezium = string(h.Value)
 		}
 	}
-	if e.ID = cmp.Or(own, debezium); c.encoder.Profile == relay.ProfileDebezium {
+	if e.ID = cmp.Or(own, debezium); c.encoder.Profile == record.ProfileDebezium {
 		e.ID = cmp.Or(debezium, own)
 	}
 	if c.converter != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -150,7 +150,7 @@ func (c *Checker) deadLetters(ctx context.Context, group string, ids []string) (
 	}
 	defer topic.Close()
 	found, _, err := topic.List(ctx, deadletters.Filter{IDs: ids, States: []deadletters.State{deadletters.Open, deadletters.Replayed, deadletters.Discarded}}, 100*len(ids))
-	if setup := relay.AsSetup(err); setup != nil {
+	if setup := event.AsSetup(err); setup != nil {
 		return newest, 0, fmt.Errorf("%s: %s", setup.Thing, setup.Reason) // its remedies are for another command
 	} else if err != nil {
 		return newest, 0, err

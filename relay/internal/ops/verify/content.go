@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // digest stands for a record's content. Zero is a null key or value.
@@ -32,7 +32,7 @@ func (c *Checker) summarize(e *entry, key, value []byte) {
 		e.Value, e.IsDocument = slices.Clone(value), c.converter.IsDocument(value)
 	}
 	if value = c.ignoreKeys(e.ID, value); c.converter != nil {
-		var failure *relay.Failure
+		var failure *event.Failure
 		if key, value, failure = c.converter.Content(e.At.Topic, key, value); failure != nil {
 			c.registryErr = unavailable(failure)
 		}
@@ -60,7 +60,7 @@ func (c *Checker) decodedDifferences(row, record *entry) (parts []string, detail
 		err = c.converter.Compare(c.ignoreKeys(row.ID, record.Value), c.ignoreKeys(row.ID, row.Value), row.Subject, row.Type)
 	}
 	decoded := entry{Sum: digest{Key: record.Sum.Key, Headers: record.Sum.Headers}}
-	if failure, ok := errors.AsType[*relay.Failure](err); ok {
+	if failure, ok := errors.AsType[*event.Failure](err); ok {
 		c.registryErr = unavailable(failure)
 	} else if err != nil {
 		detail = ": " + err.Error()

@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
@@ -12,7 +13,7 @@ import (
 // are ignored. But Eventuate's envelope and structured CloudEvents put a row's headers into the value.
 
 // valueWithCredentials returns the value that an event has unless its credentials are withheld, or nil if that is usual.
-func valueWithCredentials(encoder relay.Encoder, e *relay.Event, to relay.Destination, usual []byte) []byte {
+func valueWithCredentials(encoder record.Encoder, e *event.Event, to record.Destination, usual []byte) []byte {
 	allowed := len(encoder.AllowHeaders)
 	for _, h := range e.Headers {
 		if credential.Unmistakable(h.Name) && !credential.Match(encoder.DenyHeaders, h.Name) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/credential"
@@ -51,7 +51,7 @@ func (c *Comparison) differs(d *Difference) {
 // candidate is the record that a relay would publish for an event.
 type candidate struct {
 	eventID   string
-	record    relay.Record
+	record    event.Record
 	published *kgo.Record
 
 	withCredentials []byte // see valueWithCredentials
@@ -75,7 +75,7 @@ func (c *Checker) Compare(ctx context.Context, o CompareOptions) (*Comparison, e
 		case failure == nil:
 			candidates = append(candidates, x)
 			byTopic[x.record.Topic] = append(byTopic[x.record.Topic], x)
-		case failure.Class == relay.ClassUnavailable:
+		case failure.Class == event.ClassUnavailable:
 			return nil, unavailable(failure)
 		default:
 			result.differs(&Difference{EventID: e.ID, Part: "record", Postrider: "rejected: " + failure.Text})
@@ -104,10 +104,10 @@ func (c *Checker) Compare(ctx context.Context, o CompareOptions) (*Comparison, e
 	return result, nil
 }
 
-func (c *Checker) encode(e *relay.Event) (*candidate, *relay.Failure) {
+func (c *Checker) encode(e *event.Event) (*candidate, *event.Failure) {
 	to, failure := c.router.Route(e)
 	if e.Malformed != nil {
-		failure = &relay.Failure{Text: e.Malformed.Error()}
+		failure = &event.Failure{Text: e.Malformed.Error()}
 	}
 	if failure != nil {
 		return nil, failure
@@ -116,18 +116,18 @@ func (c *Checker) encode(e *relay.Event) (*candidate, *relay.Failure) {
 	if failure != nil {
 		return nil, failure
 	}
-	record.Headers = slices.DeleteFunc(record.Headers, func(h relay.Header) bool { return credential.Unmistakable(h.Name) })
+	record.Headers = slices.DeleteFunc(record.Headers, func(h event.Header) bool { return credential.Unmistakable(h.Name) })
 	return &candidate{eventID: e.ID, record: record, withCredentials: valueWithCredentials(c.encoder, e, to, record.Value)}, nil
 }
 
 // newest keeps the last events that it was given.
 type newest struct {
-	events []*relay.Event
+	events []*event.Event
 	limit  int
 	bytes  int64
 }
 
-func (n *newest) add(e *relay.Event) error {
+func (n *newest) add(e *event.Event) error {
 	n.events, n.bytes = append(n.events, new(*e)), n.bytes+e.Size()
 	for len(n.events) > n.limit || n.bytes > maxSampleBytes && len(n.events) > 1 {
 		n.bytes -= n.events[0].Size()
@@ -137,7 +137,7 @@ func (n *newest) add(e *relay.Event) error {
 }
 
 // sample returns the newest events of the table and of the unread log, each once.
-func (c *Checker) sample(ctx context.Context, limit int, result *Comparison) ([]*relay.Event, error) {
+func (c *Checker) sample(ctx context.Context, limit int, result *Comparison) ([]*event.Event, error) {
 	rows, logged := newest{limit: limit}, newest{limit: limit}
 	if !c.cfg.LogOnly() {
 		outbox, err := store.Open(ctx, c.cfg, store.Read)
@@ -145,10 +145,10 @@ func (c *Checker) sample(ctx context.Context, limit int, result *Comparison) ([]
 			return nil, err
 		}
 		defer func() { _ = outbox.Close() }()
-		err = outbox.Scan(ctx, time.Time{}, time.Time{}, func(row *relay.EventRow) error { return rows.add(&row.Event) })
+		err = outbox.Scan(ctx, time.Time{}, time.Time{}, func(row *event.EventRow) error { return rows.add(&row.Event) })
 		return rows.events, err
 	}
-	if err := store.WalkSnapshot(ctx, c.cfg, func(row *relay.EventRow) bool { return rows.add(&row.Event) == nil }); err != nil {
+	if err := store.WalkSnapshot(ctx, c.cfg, func(row *event.EventRow) bool { return rows.add(&row.Event) == nil }); err != nil {
 		return nil, err
 	}
 	read, err := store.WalkUnread(ctx, c.cfg, logged.add)
@@ -160,7 +160,7 @@ func (c *Checker) sample(ctx context.Context, limit int, result *Comparison) ([]
 	for _, e := range logged.events {
 		inLog[e.ID] = true
 	}
-	return append(slices.DeleteFunc(rows.events, func(e *relay.Event) bool { return inLog[e.ID] }), logged.events...), err
+	return append(slices.DeleteFunc(rows.events, func(e *event.Event) bool { return inLog[e.ID] }), logged.events...), err
 }
 
 // findPublished pairs each candidate with the first record that has its event id. It tries other spellings of the id,
@@ -180,7 +180,7 @@ func (c *Checker) findPublished(ctx context.Context, name string, candidates []*
 		if x.withCredentials != nil {
 			identities = append(identities, string(x.record.Key)+"\x00"+string(x.withCredentials))
 		}
-		if i := slices.IndexFunc(x.record.Headers, func(h relay.Header) bool { return h.Name == idHeader }); i >= 0 {
+		if i := slices.IndexFunc(x.record.Headers, func(h event.Header) bool { return h.Name == idHeader }); i >= 0 {
 			identities = []string{x.eventID, unwrapID(x.record.Headers[i].Value)}
 		}
 		for _, identity := range identities {

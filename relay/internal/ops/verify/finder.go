@@ -5,13 +5,13 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // Finder looks for events in the topics that the configuration routes them to.
 func Finder(cfg *store.Target) store.Finder {
-	return func(ctx context.Context, events func(func(*relay.EventRow) error) error) (found map[string]bool, err error) {
+	return func(ctx context.Context, events func(func(*event.EventRow) error) error) (found map[string]bool, err error) {
 		err = withChecker(ctx, cfg, func(c *Checker) error {
 			found, err = c.recorded(ctx, events)
 			return err
@@ -29,10 +29,10 @@ func withChecker(ctx context.Context, cfg *store.Target, use func(*Checker) erro
 	})
 }
 
-func (c *Checker) recorded(ctx context.Context, events func(func(*relay.EventRow) error) error) (map[string]bool, error) {
+func (c *Checker) recorded(ctx context.Context, events func(func(*event.EventRow) error) error) (map[string]bool, error) {
 	wanted, earliest := map[string]map[string]bool{}, map[string]int64{} // by topic
-	err := events(func(row *relay.EventRow) error {
-		if e, _, err := c.expected(row); relay.AsSetup(err) != nil {
+	err := events(func(row *event.EventRow) error {
+		if e, _, err := c.expected(row); event.AsSetup(err) != nil {
 			return err
 		} else if err == nil { // any other would have been parked
 			if name := e.At.Topic; wanted[name] == nil {

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // Locator is Finder for a table that may have reused its event ids: a record must also have its event's contents.
 func Locator(cfg *store.Target) store.Locator {
-	return func(ctx context.Context, events func(func(*relay.EventRow) error) error) (found []store.Location, err error) {
+	return func(ctx context.Context, events func(func(*event.EventRow) error) error) (found []store.Location, err error) {
 		err = withChecker(ctx, cfg, func(c *Checker) error {
 			found, err = c.locate(ctx, events)
 			return err
@@ -28,12 +28,12 @@ type sought struct {
 	notBefore int64 // the earliest timestamp that its record can have
 }
 
-func (c *Checker) locate(ctx context.Context, events func(func(*relay.EventRow) error) error) (found []store.Location, _ error) {
+func (c *Checker) locate(ctx context.Context, events func(func(*event.EventRow) error) error) (found []store.Location, _ error) {
 	wanted := map[string]map[string][]sought{} // by topic and event id
-	err := events(func(row *relay.EventRow) error {
+	err := events(func(row *event.EventRow) error {
 		found = append(found, store.Location{})
 		e, key, err := c.expected(row)
-		if relay.AsSetup(err) != nil {
+		if event.AsSetup(err) != nil {
 			return err
 		} else if err != nil { // It cannot have been published as it is.
 			return nil
@@ -88,7 +88,7 @@ func (c *Checker) locateIn(ctx context.Context, t *topic, wanted map[string][]so
 				}
 				return nil
 			}
-			found[rows[i].index].Receipt = &relay.Receipt{Topic: t.Topic, Partition: record.At.Partition, Offset: record.At.Offset}
+			found[rows[i].index].Receipt = &event.Receipt{Topic: t.Topic, Partition: record.At.Partition, Offset: record.At.Offset}
 			found[rows[i].index].Earlier = record.Time < rows[i].Time
 			if wanted[record.ID] = slices.Delete(rows, i, i+1); len(rows) == 1 {
 				delete(wanted, record.ID)

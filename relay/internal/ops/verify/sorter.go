@@ -9,7 +9,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const (
@@ -43,7 +43,7 @@ func (s *sorter) add(e *entry) error {
 		return nil
 	}
 	if err := s.spill(); err != nil {
-		return &relay.SetupError{Thing: "temporary file", Reason: err.Error(), Fix: "set TMPDIR to a writable directory with free space, or verify a shorter range"}
+		return &event.SetupError{Thing: "temporary file", Reason: err.Error(), Fix: "set TMPDIR to a writable directory with free space, or verify a shorter range"}
 	}
 	return nil
 }

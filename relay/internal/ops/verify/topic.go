@@ -12,9 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -31,8 +32,8 @@ var errStop = errors.New("stop reading")
 // Checker reads events back from Kafka. It is not safe for concurrent use.
 type Checker struct {
 	cfg       *store.Target
-	router    relay.Router
-	encoder   relay.Encoder
+	router    record.Router
+	encoder   record.Encoder
 	converter *encoder.Converter      // nil unless the record settings need one
 	keys      *protect.EncryptionKeys // nil if none are configured
 	client    *kgo.Client
@@ -125,7 +126,7 @@ func (t *topic) settle(ctx context.Context, admin *kadm.Client, limit time.Durat
 	var open []ops.OpenTransaction
 	t.oldest, t.trimmed = map[int32]int64{}, false
 	if t.extents, open, err = ops.AwaitTransactions(ctx, admin, t.Reader, limit); len(open) > 0 {
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: open[0].Place(), Reason: open[0].String(), Fix: open[0].Fix()}
+		return &event.SetupError{Kind: event.SetupConflict, Thing: open[0].Place(), Reason: open[0].String(), Fix: open[0].Fix()}
 	}
 	return kafkaError(ctx, t.Topic, err)
 }
@@ -196,11 +197,11 @@ func (t *topic) expired(ctx context.Context, row *entry) (bool, error) {
 }
 
 func kafkaError(ctx context.Context, topic string, err error) error {
-	if err == nil || ctx.Err() != nil || errors.Is(err, errStop) || relay.AsSetup(err) != nil {
+	if err == nil || ctx.Err() != nil || errors.Is(err, errStop) || event.AsSetup(err) != nil {
 		return err
 	}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "topic " + topic, Reason: "not authorized", Fix: "grant Read and DescribeConfigs on it"}
+		return &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + topic, Reason: "not authorized", Fix: "grant Read and DescribeConfigs on it"}
 	}
-	return &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "Kafka", Reason: err.Error(), Fix: "check the brokers and try again"}
+	return &event.SetupError{Kind: event.SetupUnreachable, Thing: "Kafka", Reason: err.Error(), Fix: "check the brokers and try again"}
 }

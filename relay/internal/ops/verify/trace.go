@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -23,7 +23,7 @@ const searchLimit = 15 * time.Second
 // TraceOptions say what to trace and where to look.
 type TraceOptions struct {
 	EventID string
-	Filter  relay.Filter // used without EventID
+	Filter  event.Filter // used without EventID
 	Topic   string       // to search if the event has no row
 	Groups  []string     // default: those with offsets in the topic
 	Inboxes map[string]Inbox
@@ -57,7 +57,7 @@ func NewTrace(eventID string) Trace {
 
 // Follow is the Kafka half of Trace, for a caller that has read the row of o.EventID, or passes nil if there is none.
 // It gives no advice about command-line flags.
-func (c *Checker) Follow(ctx context.Context, row *relay.EventRow, o TraceOptions) (_ Trace, err error) {
+func (c *Checker) Follow(ctx context.Context, row *event.EventRow, o TraceOptions) (_ Trace, err error) {
 	traces := []Trace{NewTrace(o.EventID)}
 	if row != nil {
 		err = c.traceRecord(ctx, &traces[0], row)
@@ -126,7 +126,7 @@ func (c *Checker) notFound(thing string) error {
 	if store.History.RuledOut(&c.cfg.Config) != nil {
 		why = "sent events are not visible with relay.after_send: delete"
 	}
-	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: thing, Reason: "not found in the table", Err: ops.ErrNoSuchEvent,
+	return &event.SetupError{Kind: event.SetupNotFound, Thing: thing, Reason: "not found in the table", Err: ops.ErrNoSuchEvent,
 		Fix: "check postrider events list; " + why + "\nto search Kafka: postrider trace EVENT_ID --topic TOPIC"}
 }
 
@@ -157,14 +157,14 @@ func (c *Checker) traceWithoutRow(ctx context.Context, trace *Trace, name string
 		return err
 	}
 	if got == nil {
-		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "event " + trace.EventID, Reason: "not found in the table or in topic " + name, Fix: "check the id and --topic", Err: ops.ErrNoSuchEvent}
+		return &event.SetupError{Kind: event.SetupNotFound, Thing: "event " + trace.EventID, Reason: "not found in the table or in topic " + name, Fix: "check the id and --topic", Err: ops.ErrNoSuchEvent}
 	}
 	trace.Record = Record{State: "found", Position: &got.At}
 	trace.Unseen = append(trace.Unseen, "the row: there is no sent row to compare the record with")
 	return nil
 }
 
-func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *relay.EventRow) error {
+func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *event.EventRow) error {
 	want, key, err := c.expected(row)
 	if err != nil {
 		trace.Unseen = append(trace.Unseen, "the record: the row cannot be encoded: "+err.Error())
@@ -177,7 +177,7 @@ func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *relay.Even
 	if !t.exists() {
 		trace.Unseen = append(trace.Unseen, fmt.Sprintf("topic %q: it does not exist", t.Topic))
 	}
-	if row.State != relay.StateSent {
+	if row.State != event.StateSent {
 		trace.Record.State = "unsent"
 		trace.Unseen = append(trace.Unseen, "the record: Kafka is only searched for rows marked as sent")
 		return nil

@@ -7,7 +7,7 @@ import (
 	"hash/maphash"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -92,7 +92,7 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 	}
 	since, until := o.Since.at(now), o.Until.at(now)
 	if !until.IsZero() && !since.Before(until) {
-		return Report{}, &relay.SetupError{Kind: relay.SetupUsage, Thing: "--since", Reason: "must be earlier than --until", Fix: "for example: --since 2h --until 1h"}
+		return Report{}, &event.SetupError{Kind: event.SetupUsage, Thing: "--since", Reason: "must be earlier than --until", Fix: "for example: --since 2h --until 1h"}
 	}
 	if err := c.cfg.Cluster.Reach(ctx); err != nil {
 		return Report{}, err
@@ -121,22 +121,22 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 	switch {
 	case err != nil:
 		return Report{}, err
-	case c.cfg.Relay.Claim == relay.ClaimRows:
+	case c.cfg.Relay.Claim == event.ClaimRows:
 		m.unordered, m.Notes = true, append(m.Notes, "order was not checked: relay.claim: rows does not guarantee it")
 	case !rows.SQL().Ordered():
 		m.unordered, m.Notes = true, append(m.Notes, "order was not checked: no column gives the order of the rows; see outbox.order_by")
 	}
 	m.byTime = rows.SQL().OrderedByTime()
 	earliest, unconfirmed, rule := map[*topic]int64{}, false, mapping.ScheduleRule(c.cfg.Table())
-	err = table.Scan(ctx, x.since, x.until, func(row *relay.EventRow) error {
-		if row.State != relay.StateSent {
+	err = table.Scan(ctx, x.since, x.until, func(row *event.EventRow) error {
+		if row.State != event.StateSent {
 			m.Unsent++
 			unconfirmed = unconfirmed || row.Status == store.Unconfirmed
 			return nil
 		}
 		m.Checked++
 		e, key, err := c.expected(row)
-		if relay.AsSetup(err) != nil {
+		if event.AsSetup(err) != nil {
 			return err
 		} else if err != nil {
 			m.report(&m.Altered, &m.Totals.Altered, &entry{ID: row.ID}, "the row cannot be encoded: "+err.Error())
@@ -198,7 +198,7 @@ func (c *Checker) readNeighbors(ctx context.Context, table store.Outbox, x scope
 	if !since.IsZero() {
 		since = since.Add(-time.Duration(x.margin) * time.Millisecond)
 	}
-	return table.Scan(ctx, since, time.Time{}, func(row *relay.EventRow) error {
+	return table.Scan(ctx, since, time.Time{}, func(row *event.EventRow) error {
 		if to, failure := c.destination(row); failure == nil && row.ID != "" && c.topics[to.Topic] != nil {
 			return m.addNeighbor(to.Topic, row.ID)
 		}

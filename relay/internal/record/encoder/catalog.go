@@ -9,7 +9,7 @@ import (
 	"github.com/postrider/postrider/payload/catalog"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Catalog loads catalog.dir. It returns nil if the key is not set.
@@ -19,7 +19,7 @@ func Catalog(cfg *config.Config) (*catalog.Catalog, error) {
 	}
 	schemas, err := catalog.Load(cfg.Catalog.Dir)
 	if err != nil {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "catalog.dir",
+		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "catalog.dir",
 			Reason: fmt.Sprintf("cannot load the schemas in %q", cfg.Catalog.Dir), Fix: err.Error()}
 	}
 	return schemas, nil
@@ -32,7 +32,7 @@ type validator struct {
 	rules   *protect.Protector
 }
 
-func (v validator) validate(e *relay.Event) *relay.Failure {
+func (v validator) validate(e *event.Event) *event.Failure {
 	if !v.schemas.Has(e.Type) {
 		return nil
 	}
@@ -52,13 +52,13 @@ func (v validator) validate(e *relay.Event) *relay.Failure {
 			hint = "set protect.encryption_key_file to the writer's keys and restart the relay, or fix the row"
 		}
 	}
-	return &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_INVALID", Text: err.Error(),
+	return &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_INVALID", Text: err.Error(),
 		Hint: hint + ", then run postrider events retry EVENT_ID"}
 }
 
 // plaintext restores the fields that the writer encrypted. With an error it returns the stored payload, which a
 // schema that does not describe those fields still accepts.
-func (v validator) plaintext(e *relay.Event) ([]byte, error) {
+func (v validator) plaintext(e *event.Event) ([]byte, error) {
 	if !bytes.Contains(e.Payload, []byte(`"$encrypted"`)) {
 		return e.Payload, nil
 	}
@@ -75,7 +75,7 @@ func (v validator) plaintext(e *relay.Event) ([]byte, error) {
 // CatalogProblems reports each broken schema as a problem of the configuration.
 func CatalogProblems(l *config.Loaded) (problems config.Problems) {
 	_, err := Catalog(&l.Config)
-	if e := relay.AsSetup(err); e != nil {
+	if e := event.AsSetup(err); e != nil {
 		for reason := range strings.SplitSeq(e.Fix, "\n") {
 			problems = append(problems, config.Problem{Where: l.Origin(e.Thing), Key: e.Thing, Reason: reason})
 		}

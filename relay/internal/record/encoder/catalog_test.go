@@ -10,7 +10,8 @@ import (
 
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 )
 
@@ -57,8 +58,8 @@ func TestCatalogWithFieldRules(t *testing.T) {
 			cfg.Catalog.Dir, cfg.Protect.Rules, cfg.Protect.EncryptionKeyFile = dir, tc.rules, tc.keyFile
 			enc, err := encoder.Load(&cfg)
 			require.NoError(t, err)
-			record, failure := enc.Encode(&relay.Event{ID: "e1", Type: "Order", Payload: []byte(tc.payload)}, relay.Destination{Topic: "orders"})
-			require.Equal(t, tc.value, string(record.Value), failure)
+			rec, failure := enc.Encode(&event.Event{ID: "e1", Type: "Order", Payload: []byte(tc.payload)}, record.Destination{Topic: "orders"})
+			require.Equal(t, tc.value, string(rec.Value), failure)
 			if tc.failure != "" {
 				require.Equal(t, "PAYLOAD_INVALID", failure.Code)
 				require.Contains(t, failure.Text, tc.failure)

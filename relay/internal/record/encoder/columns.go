@@ -9,7 +9,8 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder/connect"
 	"github.com/postrider/postrider/relay/internal/record/encoder/registry"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -21,7 +22,7 @@ import (
 
 // newConverter reads the types of the table's columns.
 func newConverter(ctx context.Context, cfg *config.Config, o registry.Options) (*Converter, error) {
-	catalog, err := tables.Describe(ctx, drivers.Connect, relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table()})
+	catalog, err := tables.Describe(ctx, drivers.Connect, event.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table()})
 	if err != nil {
 		return nil, err
 	}
@@ -32,10 +33,10 @@ func converterFor(cfg *config.Config, catalog db.Catalog, o registry.Options) (c
 	r, columns := &cfg.Record, &cfg.Outbox.Columns
 	t := table{Catalog: catalog, modes: connect.Modes(r.Types)}
 	c = &Converter{
-		record: *r, keySubject: newSubject(r.Key.Subject), valueSubject: newSubject(r.Value.Subject), valueName: relay.MustTemplate(r.Value.Name),
+		record: *r, keySubject: newSubject(r.Key.Subject), valueSubject: newSubject(r.Value.Subject), valueName: record.MustTemplate(r.Value.Name),
 		id:      t.field(columns.EventID, "id", cfg.Outbox.EventIDPrefix != ""),
 		key:     t.field(cmp.Or(columns.MessageKey, columns.AggregateID), "key", slices.ContainsFunc(cfg.Routes, func(r config.Route) bool { return r.Key != "" })),
-		payload: t.field(columns.Payload, "payload", r.Envelope != relay.EnvelopeNone),
+		payload: t.field(columns.Payload, "payload", r.Envelope != record.EnvelopeNone),
 
 		partition: t.placement(r.Partition), timestamp: t.placement(r.Timestamp), traceContext: t.placement(r.TraceContext),
 	}
@@ -46,7 +47,7 @@ func converterFor(cfg *config.Config, catalog db.Catalog, o registry.Options) (c
 		c.fields = append(c.fields, t.placement(f.Column))
 	}
 	if len(t.missing) > 0 {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + catalog.Table, Reason: fmt.Sprintf("has no column %q, which the record settings name", t.missing[0]),
+		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "table " + catalog.Table, Reason: fmt.Sprintf("has no column %q, which the record settings name", t.missing[0]),
 			Fix: `correct the name, or write "name?" for a column that may be missing`}
 	}
 	if cfg.SchemaRegistry.URL != "" {

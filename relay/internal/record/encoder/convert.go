@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder/connect"
 	"github.com/postrider/postrider/relay/internal/record/encoder/registry"
 	"github.com/postrider/postrider/relay/internal/text/column"
@@ -51,7 +52,7 @@ type Converter struct {
 	traceContext     *placement
 
 	keySubject, valueSubject subject
-	valueName                relay.Template
+	valueName                record.Template
 }
 
 // placement is a column that the record settings name.
@@ -64,7 +65,7 @@ type placement struct {
 func (p *placement) absent() bool { return p == nil || p.Column == nil }
 
 // text returns nil for NULL.
-func (p *placement) text(e *relay.Event) ([]byte, error) {
+func (p *placement) text(e *event.Event) ([]byte, error) {
 	if p.absent() {
 		return nil, nil
 	}
@@ -76,7 +77,7 @@ func (p *placement) text(e *relay.Event) ([]byte, error) {
 	return nil, fmt.Errorf("the event was parked before the record settings named column %q; retry it with the earlier settings", p.Name)
 }
 
-func (p *placement) read(e *relay.Event) (connect.Datum, error) {
+func (p *placement) read(e *event.Event) (connect.Datum, error) {
 	text, err := p.text(e)
 	if err != nil {
 		return connect.Datum{}, err
@@ -84,17 +85,17 @@ func (p *placement) read(e *relay.Event) (connect.Datum, error) {
 	return p.Read(text)
 }
 
-func (c *Converter) convert(e *relay.Event, rec *relay.Record) *relay.Failure {
+func (c *Converter) convert(e *event.Event, rec *event.Record) *event.Failure {
 	return apply(e, rec, c.convertHeaders, c.place, c.convertKey, c.convertValue)
 }
 
-func apply(e *relay.Event, rec *relay.Record, steps ...func(*relay.Event, *relay.Record) error) *relay.Failure {
+func apply(e *event.Event, rec *event.Record, steps ...func(*event.Event, *event.Record) error) *event.Failure {
 	for _, step := range steps {
 		err := step(e, rec)
-		if failure, ok := errors.AsType[*relay.Failure](err); ok {
+		if failure, ok := errors.AsType[*event.Failure](err); ok {
 			return failure
 		} else if err != nil {
-			return &relay.Failure{Class: relay.ClassPermanent, Code: "RECORD_NOT_CONVERTED", Text: err.Error(),
+			return &event.Failure{Class: event.ClassPermanent, Code: "RECORD_NOT_CONVERTED", Text: err.Error(),
 				Hint: "fix the row or the record settings, then run postrider events retry EVENT_ID"}
 		}
 	}
@@ -102,9 +103,9 @@ func apply(e *relay.Event, rec *relay.Record, steps ...func(*relay.Event, *relay
 }
 
 // convertHeaders expects the profile's headers, then those of record.headers.add, then the row's.
-func (c *Converter) convertHeaders(e *relay.Event, rec *relay.Record) error {
+func (c *Converter) convertHeaders(e *event.Event, rec *event.Record) error {
 	h := &c.record.Headers
-	own, debezium := len(profile.Headers(c.record.Profile)), c.record.Profile == relay.ProfileDebezium
+	own, debezium := len(profile.Headers(c.record.Profile)), c.record.Profile == record.ProfileDebezium
 	trace, err := c.traceHeaders(e)
 	if err != nil {
 		return err
@@ -165,7 +166,7 @@ func (c *Converter) headerValue(typed *connect.Column, text []byte) (_ []byte, e
 }
 
 // traceHeaders reads a trace context that is stored as Java properties.
-func (c *Converter) traceHeaders(e *relay.Event) (headers []relay.Header, err error) {
+func (c *Converter) traceHeaders(e *event.Event) (headers []event.Header, err error) {
 	text, err := c.traceContext.text(e)
 	if len(text) == 0 {
 		return nil, err
@@ -174,14 +175,14 @@ func (c *Converter) traceHeaders(e *relay.Event) (headers []relay.Header, err er
 	for _, name := range [...]string{"traceparent", "tracestate", "baggage"} {
 		if value := context[name]; value != "" {
 			converted, _ := c.headerValue(nil, []byte(value))
-			headers = append(headers, relay.Header{Name: name, Value: converted})
+			headers = append(headers, event.Header{Name: name, Value: converted})
 		}
 	}
 	return headers, nil
 }
 
 // place sets the partition and the timestamp.
-func (c *Converter) place(e *relay.Event, rec *relay.Record) error {
+func (c *Converter) place(e *event.Event, rec *event.Record) error {
 	if p := c.partition; !p.absent() {
 		d, err := p.read(e)
 		if err != nil {
@@ -211,7 +212,7 @@ func (c *Converter) place(e *relay.Event, rec *relay.Record) error {
 
 func registered(format string) bool { return format == formatAvro || format == formatJSONSchema }
 
-func (c *Converter) convertKey(e *relay.Event, rec *relay.Record) error {
+func (c *Converter) convertKey(e *event.Event, rec *event.Record) error {
 	format := c.record.Key.Format
 	if format == formatRaw || registered(format) && c.key.Schema.Type == connect.Bytes && registry.Framed(rec.Key) {
 		return nil
@@ -223,7 +224,7 @@ func (c *Converter) convertKey(e *relay.Event, rec *relay.Record) error {
 	return err
 }
 
-func (c *Converter) convertValue(e *relay.Event, rec *relay.Record) (err error) {
+func (c *Converter) convertValue(e *event.Event, rec *event.Record) (err error) {
 	v := &c.record.Value
 	binary := c.payload.Schema.Type == connect.Bytes
 	switch {
@@ -257,7 +258,7 @@ func (c *Converter) writesAvro() bool {
 	return c.record.Value.Format == formatAvro || c.record.Value.Format == formatConnectAvro && !c.keepsBytes()
 }
 
-func (c *Converter) value(e *relay.Event, payload []byte) (connect.Datum, error) {
+func (c *Converter) value(e *event.Event, payload []byte) (connect.Datum, error) {
 	v := &c.record.Value
 	d, err := c.payload.Read(payload)
 	if err == nil && v.Payload != "text" {
@@ -313,7 +314,7 @@ func (c *Converter) write(d connect.Datum, format string, target func() registry
 	return orFailure(c.registry.Encode(target(), d.JSON(sizeHint)))
 }
 
-func orFailure(b []byte, failure *relay.Failure) ([]byte, error) {
+func orFailure(b []byte, failure *event.Failure) ([]byte, error) {
 	if failure != nil {
 		return nil, failure
 	}

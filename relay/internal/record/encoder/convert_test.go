@@ -8,14 +8,15 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder/registry"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
 // convertRow encodes a row of a table in Debezium's layout whose columns are all text, with one more named extra.
-func convertRow(t *testing.T, settings string, row map[string]string) (relay.Record, *relay.Failure) {
+func convertRow(t *testing.T, settings string, row map[string]string) (event.Record, *event.Failure) {
 	t.Helper()
 	l, err := config.Load(config.Options{File: "-", Stdin: strings.NewReader("outbox: {preset: debezium}\n" + settings)})
 	require.NoError(t, err)
@@ -31,14 +32,14 @@ func convertRow(t *testing.T, settings string, row map[string]string) (relay.Rec
 			values[i] = []byte(text)
 		}
 	}
-	var e relay.Event
+	var e event.Event
 	m.Fill(&e, values)
 	encoder, err := Load(&l.Config)
 	require.NoError(t, err)
 	c, err := converterFor(&l.Config, catalog, registry.Options{DryRun: true})
 	require.NoError(t, err)
 	encoder.Convert = c.convert
-	return encoder.Encode(&e, relay.Destination{Topic: "t", Key: e.Key})
+	return encoder.Encode(&e, record.Destination{Topic: "t", Key: e.Key})
 }
 
 func TestFieldRulesApplyBeforeConversion(t *testing.T) {
@@ -46,7 +47,7 @@ func TestFieldRulesApplyBeforeConversion(t *testing.T) {
 		map[string]string{"id": "1", "type": "A", "payload": `{"pin": 1234, "n": 1.50}`})
 	require.Nil(t, failure)
 	require.Equal(t, []string{`{"payload":{"n":1.5},"x":null}`}, []string{string(record.Value)})
-	require.Equal(t, []relay.Header{{Name: "id", Value: []byte("1")}}, record.Headers)
+	require.Equal(t, []event.Header{{Name: "id", Value: []byte("1")}}, record.Headers)
 }
 
 func TestTraceContextComesFromAColumn(t *testing.T) {
@@ -54,13 +55,13 @@ func TestTraceContextComesFromAColumn(t *testing.T) {
 	record, failure := convertRow(t, "record: {trace_context: extra}",
 		map[string]string{"id": "1", "extra": "#Tue Jan 02 03:04:05 UTC 2024\ntraceparent=" + parent + "\ntracestate=a\\=b\n"})
 	require.Nil(t, failure)
-	require.Equal(t, []relay.Header{{Name: "traceparent", Value: []byte(parent)}, {Name: "tracestate", Value: []byte("a=b")}, {Name: "id", Value: []byte("1")}}, record.Headers)
+	require.Equal(t, []event.Header{{Name: "traceparent", Value: []byte(parent)}, {Name: "tracestate", Value: []byte("a=b")}, {Name: "id", Value: []byte("1")}}, record.Headers)
 }
 
 func TestAColumnThatDoesNotConvertIsNamedWithoutItsValue(t *testing.T) {
 	for _, setting := range []string{"partition", "timestamp"} {
 		_, failure := convertRow(t, "record: {"+setting+": extra}", map[string]string{"id": "1", "extra": "secret"})
-		require.Equal(t, relay.ClassPermanent, failure.Class)
+		require.Equal(t, event.ClassPermanent, failure.Class)
 		require.Contains(t, failure.Text, `column "extra"`)
 		require.NotContains(t, failure.Text, "secret")
 	}
@@ -83,7 +84,7 @@ func TestTextThatAFormatWouldAlterIsRejected(t *testing.T) {
 }
 
 func TestExpandingIsBounded(t *testing.T) {
-	expand := func(items int) *relay.Failure {
+	expand := func(items int) *event.Failure {
 		_, failure := convertRow(t, "record: {value: {format: json, payload: expand}}",
 			map[string]string{"id": "1", "payload": `{"a":[{}` + strings.Repeat(",{}", items) + "]}"})
 		return failure

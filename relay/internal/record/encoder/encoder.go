@@ -12,8 +12,9 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder/registry"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
@@ -22,7 +23,7 @@ import (
 
 // New is Load followed by Resolve, for commands that publish nothing: it never registers a schema. The Converter is
 // nil unless the record settings need one. warn, which may be nil, hears of problems that stop no event.
-func New(ctx context.Context, cfg *config.Config, kafka *cluster.Access, warn func(problem, remedy string)) (relay.Encoder, *Converter, error) {
+func New(ctx context.Context, cfg *config.Config, kafka *cluster.Access, warn func(problem, remedy string)) (record.Encoder, *Converter, error) {
 	encoder, err := Load(cfg)
 	if err != nil {
 		return encoder, nil, err
@@ -31,13 +32,13 @@ func New(ctx context.Context, cfg *config.Config, kafka *cluster.Access, warn fu
 }
 
 // Resolve applies the settings that depend on the types of the table's columns.
-func Resolve(ctx context.Context, cfg *config.Config, kafka *cluster.Access, encoder relay.Encoder, log *slog.Logger) (relay.Encoder, error) {
+func Resolve(ctx context.Context, cfg *config.Config, kafka *cluster.Access, encoder record.Encoder, log *slog.Logger) (record.Encoder, error) {
 	warn := func(problem, remedy string) { log.Warn(problem, "hint", remedy) }
 	encoder, _, err := resolve(ctx, cfg, encoder, registry.Options{LastKey: keyReader{kafka}.last, Warn: warn})
 	return encoder, err
 }
 
-func resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder, o registry.Options) (_ relay.Encoder, c *Converter, err error) {
+func resolve(ctx context.Context, cfg *config.Config, encoder record.Encoder, o registry.Options) (_ record.Encoder, c *Converter, err error) {
 	if encoder.Convert != nil {
 		if c, err = newConverter(ctx, cfg, o); err != nil {
 			return encoder, nil, err
@@ -49,7 +50,7 @@ func resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder, o r
 }
 
 // Load reads the schemas and key files. It needs no server.
-func Load(cfg *config.Config) (encoder relay.Encoder, err error) {
+func Load(cfg *config.Config) (encoder record.Encoder, err error) {
 	encoder = cfg.Encoder()
 	schemas, err := Catalog(cfg)
 	if err != nil {
@@ -65,7 +66,7 @@ func Load(cfg *config.Config) (encoder relay.Encoder, err error) {
 	}
 	if checkID := encoder.Validate; schemas != nil {
 		v := validator{schemas: schemas, keys: o.EncryptionKeys, rules: rules}
-		encoder.Validate = func(e *relay.Event) *relay.Failure {
+		encoder.Validate = func(e *event.Event) *event.Failure {
 			if failure := v.validate(e); failure != nil || checkID == nil {
 				return failure
 			}
@@ -77,9 +78,9 @@ func Load(cfg *config.Config) (encoder relay.Encoder, err error) {
 
 // ResolveJSON applies record.json: auto.
 // MySQL prints a JSON column with spaces, whereas Debezium decodes it from the binlog without them.
-func ResolveJSON(ctx context.Context, cfg *config.Config, encoder relay.Encoder) (relay.Encoder, error) {
+func ResolveJSON(ctx context.Context, cfg *config.Config, encoder record.Encoder) (record.Encoder, error) {
 	url := cfg.StoreURL()
-	if cfg.Record.JSON != "auto" || encoder.Profile != relay.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
+	if cfg.Record.JSON != "auto" || encoder.Profile != record.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
 		return encoder, nil
 	}
 	if mapping.Computed(cfg.Outbox.Columns.Payload) { // Debezium has no equivalent
@@ -108,6 +109,6 @@ func ResolveJSON(ctx context.Context, cfg *config.Config, encoder relay.Encoder)
 			return encoder, fmt.Errorf("read the payload column's type: %w", err)
 		}
 	}
-	return encoder, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + cfg.Outbox.Table, Err: &backend.MissingError{},
+	return encoder, &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + cfg.Outbox.Table, Err: &backend.MissingError{},
 		Reason: "does not exist or has no readable payload column", Fix: "check outbox.table, outbox.columns.payload and the SELECT privilege"}
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // ciphertext matches an encrypted value: a version byte of 1, a key id and at least 16 more bytes.
@@ -21,7 +21,7 @@ type idCheck struct {
 	rules  *protect.Protector
 }
 
-func (c idCheck) validate(e *relay.Event) *relay.Failure {
+func (c idCheck) validate(e *event.Event) *event.Failure {
 	if !bytes.Contains(e.Payload, []byte(`"$encrypted"`)) || c.decrypt(e.ID, e.Payload) == nil {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (c idCheck) validate(e *relay.Event) *relay.Failure {
 	if err != nil || !ciphertext.Match(published) { // Transform reports the error
 		return nil
 	}
-	failure := &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_NOT_DECRYPTABLE"}
+	failure := &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_NOT_DECRYPTABLE"}
 	switch err := c.decrypt(e.ID, published); {
 	case c.prefix != "" && c.decrypt(strings.TrimPrefix(e.ID, c.prefix), e.Payload) == nil:
 		failure.Text = "the writer encrypted fields for the event id without outbox.event_id_prefix, so consumers could not decrypt them"

@@ -8,7 +8,8 @@ import (
 
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 )
 
@@ -45,7 +46,7 @@ func TestFieldsEncryptedForAnotherIDAreNotPublished(t *testing.T) {
 		cfg.Outbox.EventIDPrefix, cfg.Protect = c.prefix, config.Protect{EncryptionKeyFile: c.keyFile, Rules: c.rules}
 		e, err := encoder.Load(&cfg)
 		require.NoError(t, err)
-		_, failure := e.Encode(&relay.Event{ID: c.prefix + "e1", Type: "Order", Payload: []byte(c.payload)}, relay.Destination{})
+		_, failure := e.Encode(&event.Event{ID: c.prefix + "e1", Type: "Order", Payload: []byte(c.payload)}, record.Destination{})
 		if assert.Equal(t, c.dead, failure != nil, name) && c.dead {
 			assert.Equal(t, "PAYLOAD_NOT_DECRYPTABLE", failure.Code, name)
 		}

@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/jsonpath"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder/registry"
 	"github.com/postrider/postrider/relay/internal/text/profile"
 )
@@ -35,9 +36,9 @@ func (c *Converter) EventID(value []byte) string {
 		if format == formatJSONWithSchema {
 			document = document.Find(jsonpath.Path{{Name: "payload"}})
 		}
-		return c.id.EventID(cmp.Or(string(document.Text()), string(value)), c.record.Profile != relay.ProfileDebezium)
+		return c.id.EventID(cmp.Or(string(document.Text()), string(value)), c.record.Profile != record.ProfileDebezium)
 	}
-	if format == formatRaw || c.record.Profile != relay.ProfileDebezium {
+	if format == formatRaw || c.record.Profile != record.ProfileDebezium {
 		return string(value)
 	}
 	return c.id.EventID(string(value), false)
@@ -45,12 +46,12 @@ func (c *Converter) EventID(value []byte) string {
 
 // ConvertForComparison is the encoder's Convert, except that it leaves a value as it is if IsDocument holds for it.
 // Encoding it again would only repeat the encoder's mistakes.
-func (c *Converter) ConvertForComparison(e *relay.Event, rec *relay.Record) *relay.Failure {
+func (c *Converter) ConvertForComparison(e *event.Event, rec *event.Record) *event.Failure {
 	if !c.IsDocument(rec.Value) {
 		return c.convert(e, rec)
 	}
 	// Loading the subject tells a wrong URL from an unknown id, and finds schemas that an id alone would not.
-	if failure := c.registry.Check(c.valueTarget(e, rec.Topic), false); failure != nil && failure.Class == relay.ClassUnavailable {
+	if failure := c.registry.Check(c.valueTarget(e, rec.Topic), false); failure != nil && failure.Class == event.ClassUnavailable {
 		return failure
 	}
 	return apply(e, rec, c.convertHeaders, c.place, c.convertKey)
@@ -65,12 +66,12 @@ func (c *Converter) IsDocument(value []byte) bool {
 }
 
 // ValueSubject returns the subject of an event's value.
-func (c *Converter) ValueSubject(e *relay.Event, topic string) string {
+func (c *Converter) ValueSubject(e *event.Event, topic string) string {
 	return c.valueSubject.expand(e, topic)
 }
 
 // Compare decodes a published value under the schema that it carries, and says how it differs from its document.
-// The error is a *relay.Failure only if the registry is unavailable.
+// The error is a *event.Failure only if the registry is unavailable.
 func (c *Converter) Compare(published, document []byte, subject, eventType string) error {
 	to := registry.Target{Subject: subject, Kind: schemaKind(c.record.Value.Format), EventType: eventType}
 	return c.registry.Compare(to, published, document)
@@ -78,8 +79,8 @@ func (c *Converter) Compare(published, document []byte, subject, eventType strin
 
 // Content returns a record's key and value in forms that do not depend on the versions of their schemas. It leaves
 // alone a value that Compare is for.
-func (c *Converter) Content(topic string, key, value []byte) (_, _ []byte, failure *relay.Failure) {
-	var e relay.Event // A record's event is not known yet, and only the context of its subject matters.
+func (c *Converter) Content(topic string, key, value []byte) (_, _ []byte, failure *event.Failure) {
+	var e event.Event // A record's event is not known yet, and only the context of its subject matters.
 	if usesRegistry(c.record.Key.Format) {
 		key, failure = c.registry.Content(c.keyTarget(&e, topic), key)
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // FileProblems checks the schemas, keys and certificates that outboxes refer to. What several share is reported once.
@@ -20,9 +20,9 @@ func FileProblems(outboxes []*config.Loaded) (problems config.Problems) {
 	return problems
 }
 
-// Problems reports a *relay.SetupError about a setting at the place where the setting was given.
+// Problems reports a *event.SetupError about a setting at the place where the setting was given.
 func Problems(l *config.Loaded, err error) config.Problems {
-	if e := relay.AsSetup(err); e != nil {
+	if e := event.AsSetup(err); e != nil {
 		return config.Problems{{Where: l.Origin(e.Thing), Key: e.Thing, Reason: e.Reason, Next: e.Fix}}
 	}
 	return nil

@@ -8,22 +8,23 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder/registry"
 )
 
 // subject is a template, split at ${topic}.
-type subject []relay.Template
+type subject []record.Template
 
 func newSubject(text string) (s subject) {
 	for part := range strings.SplitSeq(text, "${topic}") {
-		s = append(s, relay.MustTemplate(part))
+		s = append(s, record.MustTemplate(part))
 	}
 	return s
 }
 
-func (s subject) expand(e *relay.Event, topic string) (name string) {
+func (s subject) expand(e *event.Event, topic string) (name string) {
 	for i, part := range s {
 		if i > 0 {
 			name += topic
@@ -35,7 +36,7 @@ func (s subject) expand(e *relay.Event, topic string) (name string) {
 
 // needsEvent reports whether the name depends on more than the topic.
 func (s subject) needsEvent() bool {
-	return slices.ContainsFunc(s, func(part relay.Template) bool {
+	return slices.ContainsFunc(s, func(part record.Template) bool {
 		_, static := part.Static()
 		return !static && part.String() != ""
 	})
@@ -50,17 +51,17 @@ func schemaKind(format string) sr.SchemaType {
 	return sr.TypeAvro
 }
 
-func (c *Converter) keyTarget(e *relay.Event, topic string) registry.Target {
+func (c *Converter) keyTarget(e *event.Event, topic string) registry.Target {
 	return registry.Target{Subject: c.keySubject.expand(e, topic), Kind: schemaKind(c.record.Key.Format), KeyOf: topic}
 }
 
-func (c *Converter) valueTarget(e *relay.Event, topic string) registry.Target {
+func (c *Converter) valueTarget(e *event.Event, topic string) registry.Target {
 	return registry.Target{Subject: c.valueSubject.expand(e, topic), Kind: schemaKind(c.record.Value.Format), EventType: e.Type}
 }
 
 // CheckRegistry returns what would stop the events of the configured topics and those like the sampled ones. It needs
 // no database, and registers nothing.
-func CheckRegistry(ctx context.Context, cfg *config.Config, kafka *cluster.Access, sample []relay.EventRow, warn func(problem, remedy string)) (failures []*relay.Failure, _ error) {
+func CheckRegistry(ctx context.Context, cfg *config.Config, kafka *cluster.Access, sample []event.EventRow, warn func(problem, remedy string)) (failures []*event.Failure, _ error) {
 	if !usesRegistry(cfg.Record.Key.Format) && !usesRegistry(cfg.Record.Value.Format) {
 		return nil, nil
 	}
@@ -75,17 +76,17 @@ func CheckRegistry(ctx context.Context, cfg *config.Config, kafka *cluster.Acces
 			failures, asked = append(failures, schemas.Check(to, format == formatConnectAvro)), true
 		}
 	}
-	checkTopic := func(e *relay.Event, topic string, sampled bool) {
+	checkTopic := func(e *event.Event, topic string, sampled bool) {
 		check(c.record.Key.Format, c.keyTarget(e, topic), sampled || !c.keySubject.needsEvent())
 		check(c.record.Value.Format, c.valueTarget(e, topic), sampled || !c.valueSubject.needsEvent())
 	}
 	router := cfg.Router()
-	for _, route := range append(slices.Clip(router.Routes), relay.Route{Topic: router.Default}) {
+	for _, route := range append(slices.Clip(router.Routes), record.Route{Topic: router.Default}) {
 		if topic, static := route.Topic.Static(); static && topic != "" {
 			if router.Rename != nil {
 				topic = router.Rename(topic)
 			}
-			checkTopic(new(relay.Event), topic, false)
+			checkTopic(new(event.Event), topic, false)
 		}
 	}
 	for i := range sample {
@@ -96,5 +97,5 @@ func CheckRegistry(ctx context.Context, cfg *config.Config, kafka *cluster.Acces
 	if !asked {
 		failures = append(failures, schemas.Reach(ctx))
 	}
-	return slices.DeleteFunc(failures, func(f *relay.Failure) bool { return f == nil }), ctx.Err()
+	return slices.DeleteFunc(failures, func(f *event.Failure) bool { return f == nil }), ctx.Err()
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // version1 must stay readable.
@@ -30,7 +30,7 @@ var oneColumn = header{Columns: []column{{Name: "p"}}}
 
 func oneRow(payload string) source {
 	return func(emit func(record) error) error {
-		return emit(record{Row: "1", State: relay.StateSent, Values: map[string]*value{"p": new(value(payload))}})
+		return emit(record{Row: "1", State: event.StateSent, Values: map[string]*value{"p": new(value(payload))}})
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const (
@@ -33,7 +33,7 @@ type header struct {
 // record is one archived row. A nil value is NULL.
 type record struct {
 	Row    string            `json:"row"`
-	State  relay.State       `json:"state"`
+	State  event.State       `json:"state"`
 	Values map[string]*value `json:"values"`
 	// Topic is the one that an operator chose for the event, if no topic column holds it.
 	Topic string `json:"topic,omitempty"`
@@ -103,7 +103,7 @@ func (r record) matches(h header) bool {
 			return false
 		}
 	}
-	return len(r.Values) == len(h.Columns) && (r.State == relay.StateSent || r.State == relay.StateDead)
+	return len(r.Values) == len(h.Columns) && (r.State == event.StateSent || r.State == event.StateDead)
 }
 
 // decode calls each for every row. The checksum comes last, so the rows are trustworthy only once it has

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // key returns the values of some columns in comparable form.
@@ -78,7 +78,7 @@ func (t *table) insert(ctx context.Context, columns []column, rows []record) err
 			r.Values[t.Columns.Topic] = new(value(r.Topic))
 		}
 		for _, c := range columns {
-			if r.State == relay.StateDead && c.Name == t.Columns.NextRetryAt && c.Nullable {
+			if r.State == event.StateDead && c.Name == t.Columns.NextRetryAt && c.Nullable {
 				r.Values[c.Name] = nil // keeps the row out of the retry index
 			}
 			params = append(params, t.bind(&args, c, r))
@@ -107,7 +107,7 @@ func (t *table) noteTopics(ctx context.Context, rows []record) error {
 		}
 		noted, err := t.NotedTopics(ctx, []string{row})
 		if err == nil && len(noted) == 0 {
-			err = t.SetTopic(ctx, relay.RowID(row), r.Topic)
+			err = t.SetTopic(ctx, event.RowID(row), r.Topic)
 		}
 		if err != nil {
 			return fmt.Errorf("store the topic of the redirected row %s: %w", row, err)

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
@@ -57,7 +57,7 @@ type restorer struct {
 // Unusable files and colliding rows are skipped and reported in the result, which is also valid after an error.
 func Restore(ctx context.Context, a *sqlstore.Admin, paths []string, o Options) (Result, error) {
 	if !a.KeepsSent() {
-		return Result{}, &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + a.Name,
+		return Result{}, &event.SetupError{Kind: event.SetupUsage, Thing: "table " + a.Name,
 			Reason: "cannot record rows as sent, so restored rows would be published again",
 			Fix:    "restore into a table with outbox.columns.status and outbox.states.sent, or with outbox.columns.sent_at"}
 	}
@@ -217,7 +217,7 @@ func (r *restorer) batch(ctx context.Context, path string, columns []column, row
 		case idTaken && existing.key(content) == row.key(content):
 			r.result.Present++
 			present = append(present, row)
-		case row.State == relay.StateDead && !r.options.IncludeDead:
+		case row.State == event.StateDead && !r.options.IncludeDead:
 			r.result.SkippedDead++
 		case idTaken:
 			collide(row, "its id belongs to a different event")
@@ -225,7 +225,7 @@ func (r *restorer) batch(ctx context.Context, path string, columns []column, row
 			collide(row, "its event id belongs to row "+other.Row)
 		default:
 			missing = append(missing, row)
-			if row.State == relay.StateDead {
+			if row.State == event.StateDead {
 				dead++
 			}
 		}

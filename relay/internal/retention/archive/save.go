@@ -8,14 +8,14 @@ import (
 	"regexp"
 	"strconv"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 // Save writes the sent and dead rows that match where to a new file below dir. It returns their row ids once the
 // file is durable and verified; only these rows may be deleted. topics has the redirects that the table does not know.
-func Save(ctx context.Context, a *sqlstore.Admin, dir, where string, topics map[relay.RowID]string) (ids []string, err error) {
+func Save(ctx context.Context, a *sqlstore.Admin, dir, where string, topics map[event.RowID]string) (ids []string, err error) {
 	t, err := describe(ctx, a) // for each batch, so that a column added meanwhile is not lost
 	if err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ func Save(ctx context.Context, a *sqlstore.Admin, dir, where string, topics map[
 	var readErr error
 	rows := func(emit func(record) error) error {
 		for _, chunk := range chunks {
-			var noted map[relay.RowID]string
+			var noted map[event.RowID]string
 			if noted, readErr = a.NotedTopics(ctx, chunk); readErr != nil {
 				return readErr
 			}
@@ -39,10 +39,10 @@ func Save(ctx context.Context, a *sqlstore.Admin, dir, where string, topics map[
 			}
 			for _, row := range rows {
 				r := t.scan(t.columns, row[2:])
-				r.Row, r.State = row[0].String, relay.StateDead
-				r.Topic = cmp.Or(topics[relay.RowID(r.Row)], noted[relay.RowID(r.Row)])
+				r.Row, r.State = row[0].String, event.StateDead
+				r.Topic = cmp.Or(topics[event.RowID(r.Row)], noted[event.RowID(r.Row)])
 				if row[1].Valid {
-					r.State = relay.StateSent
+					r.State = event.StateSent
 				}
 				if err := emit(r); err != nil {
 					return err

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // width is the id range of a partition, as created by package schema. Partition n starts at id n*width.
@@ -161,7 +161,7 @@ func (t *Table) foreign(partition string) error {
 }
 
 func (t *Table) unsupported(reason string) error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + t.label, Reason: reason,
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + t.label, Reason: reason,
 		Fix: "use retention.mode: delete\nor see docs/reference/tables.md#converting-to-partitions"}
 }
 

@@ -8,14 +8,14 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Options selects the table whose inserts are read.
 type Options struct {
 	URL    string // database.url; never logged
 	Name   string // outbox.name, from which slot and publication names derive
-	Table  relay.Table
+	Table  event.Table
 	Logger *slog.Logger
 	// Started says that the table has a position, whose slot may be named after a former outbox.name.
 	Started bool
@@ -34,7 +34,7 @@ type Position struct {
 
 // Change is one committed insert.
 type Change struct {
-	Event *relay.Event // with Malformed set if the row cannot become a record
+	Event *event.Event // with Malformed set if the row cannot become a record
 	After Position     // resumes right after this event; the same each time the event is read
 	Sent  SentTime
 	// Written is the later of the row's updated_at and its commit, if the event has a NotBefore. Its delay counts from then.
@@ -71,14 +71,14 @@ func (g *Gap) Error() string { return g.Reason }
 // Is makes errors.Is find ErrPositionLost.
 func (*Gap) Is(target error) bool { return target == ErrPositionLost }
 
-// Log is the change log of one table. A missing setting or privilege is a *relay.SetupError whose Fix corrects it.
+// Log is the change log of one table. A missing setting or privilege is a *event.SetupError whose Fix corrects it.
 type Log interface {
 	// Watch follows a disposable stream until ctx ends or the stream fails. It calls ready once it is streaming,
 	// and committed after each transaction that inserted into the table.
 	Watch(ctx context.Context, ready, committed func()) error
 	// Init starts retaining the log, in place of any earlier slot, and returns its current end. If snapshot is not
 	// nil, it receives the rows committed before that position, in bounded batches and the best order available.
-	Init(ctx context.Context, snapshot func([]*relay.Event) error) (Position, error)
+	Init(ctx context.Context, snapshot func([]*event.Event) error) (Position, error)
 	// Open resumes after a position. The caller is the leader: a former leader's connection is displaced.
 	Open(ctx context.Context, after Position) (Stream, error)
 	// Accept returns the same point in the log as a position from which reading passes the gap.

@@ -25,7 +25,7 @@ type Backend interface {
 	// Ready fails while the table lock is lost or row security hides rows. Unless fresh, it may reuse a recent answer.
 	Ready(ctx context.Context, fresh bool) error
 
-	// Acquire takes the table lock, as relay.Store specifies. Its name must never change, because older relays share it.
+	// Acquire takes the table lock, as event.Store specifies. Its name must never change, because older relays share it.
 	Acquire(ctx context.Context, standby func(holder string)) (lost <-chan struct{}, err error)
 	// Identity names the table, the same from every address and after a failover. It is stored in Kafka: see package position.
 	Identity(ctx context.Context) (string, error)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Dialect is one database's SQL. An expression that is given a Ref refers to the outbox table by the alias t.
@@ -113,9 +113,9 @@ type rowIDs interface {
 	RowID(key []Ref) string
 	// RowsIn is the condition for the given rows, in a form that the key's index serves. It ignores ids that the table
 	// cannot have, such as those in progress records from before a change of the mapping.
-	RowsIn(key []Ref, rows []relay.RowID) string
+	RowsIn(key []Ref, rows []event.RowID) string
 	// IDValues returns the literals of a row id's columns, or nil if no row can have that id.
-	IDValues(key []Ref, row relay.RowID) []string
+	IDValues(key []Ref, row event.RowID) []string
 	// IDTime is the expression that respells a time from a row id in UTC.
 	IDTime(c Ref, text string) string
 	// Digest is an integer hash of the columns that is the same in every session.

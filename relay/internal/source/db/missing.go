@@ -1,6 +1,6 @@
 package db
 
-import "github.com/postrider/postrider/relay/internal/engine"
+import "github.com/postrider/postrider/relay/internal/event"
 
 // MissingError is the cause of an error that says that the outbox table does not exist.
 type MissingError struct {
@@ -21,6 +21,6 @@ func (m *MissingError) Fix(create string) string {
 }
 
 // Setup returns the error for an operator.
-func (m *MissingError) Setup(thing, reason string) *relay.SetupError {
-	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: thing, Reason: reason, Fix: m.Fix("run postrider schema apply"), Err: m}
+func (m *MissingError) Setup(thing, reason string) *event.SetupError {
+	return &event.SetupError{Kind: event.SetupNotFound, Thing: thing, Reason: reason, Fix: m.Fix("run postrider schema apply"), Err: m}
 }

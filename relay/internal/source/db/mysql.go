@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // mysql covers MySQL and MariaDB.
@@ -103,7 +103,7 @@ func (m mysql) idLiteral(c Ref, part string) (string, bool) {
 	return idLiteral(m, c.Kind, part)
 }
 
-func (m mysql) RowsIn(key []Ref, rows []relay.RowID) string {
+func (m mysql) RowsIn(key []Ref, rows []event.RowID) string {
 	keys := splitIDs(key, rows, m.idLiteral)
 	switch {
 	case len(keys) == 0:
@@ -137,7 +137,7 @@ func (m mysql) Matching(columns []string, rows [][]string) string {
 }
 
 // needsConversion reports whether the ids have other bytes in the key's character set.
-func needsConversion(key []Ref, rows []relay.RowID) bool {
+func needsConversion(key []Ref, rows []event.RowID) bool {
 	return slices.ContainsFunc(key, func(c Ref) bool {
 		switch c.Charset {
 		case "", "utf8mb4":
@@ -145,13 +145,13 @@ func needsConversion(key []Ref, rows []relay.RowID) bool {
 		case "ucs2", "utf16", "utf16le", "utf32":
 			return true
 		}
-		return slices.ContainsFunc(rows, func(row relay.RowID) bool {
+		return slices.ContainsFunc(rows, func(row event.RowID) bool {
 			return strings.ContainsFunc(string(row), func(r rune) bool { return r > '~' })
 		})
 	})
 }
 
-func (m mysql) IDValues(key []Ref, row relay.RowID) []string { return splitID(key, row, m.idLiteral) }
+func (m mysql) IDValues(key []Ref, row event.RowID) []string { return splitID(key, row, m.idLiteral) }
 func (m mysql) IDTime(c Ref, text string) string             { return m.utcText(c, m.Literal(text)) }
 
 func (mysql) Digest(columns []Ref) string {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 )
 
@@ -74,7 +74,7 @@ func (p postgres) array(c Ref, elements string) string {
 	return p.Literal("{"+elements+"}") + "::" + c.FullType + "[]"
 }
 
-func (p postgres) RowsIn(key []Ref, rows []relay.RowID) string {
+func (p postgres) RowsIn(key []Ref, rows []event.RowID) string {
 	keys := splitIDs(key, rows, p.element)
 	switch {
 	case len(keys) == 0:
@@ -89,7 +89,7 @@ func (p postgres) RowsIn(key []Ref, rows []relay.RowID) string {
 	return keyColumns(key) + " IN (SELECT * FROM unnest" + tuple(arrays) + ")"
 }
 
-func (p postgres) IDValues(key []Ref, row relay.RowID) []string {
+func (p postgres) IDValues(key []Ref, row event.RowID) []string {
 	return splitID(key, row, func(c Ref, part string) (string, bool) {
 		element, valid := p.element(c, part)
 		if c.Kind != KindInteger {

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // A row id is the text of the key columns, joined by commas. Binary values are in hexadecimal. In text, "%" is written
@@ -64,7 +64,7 @@ func isUUID(text string) bool {
 func isHex(text string) bool { return len(text)%2 == 0 && strings.Trim(text, hexDigits) == "" }
 
 // splitIDs converts each part of the row ids, and drops the ids that have an invalid part.
-func splitIDs(key []Ref, rows []relay.RowID, convert func(c Ref, part string) (string, bool)) [][]string {
+func splitIDs(key []Ref, rows []event.RowID, convert func(c Ref, part string) (string, bool)) [][]string {
 	keys := make([][]string, 0, len(rows))
 	for _, row := range rows {
 		parts := strings.Split(string(row), ",")
@@ -79,8 +79,8 @@ func splitIDs(key []Ref, rows []relay.RowID, convert func(c Ref, part string) (s
 	return keys
 }
 
-func splitID(key []Ref, row relay.RowID, convert func(c Ref, part string) (string, bool)) []string {
-	if keys := splitIDs(key, []relay.RowID{row}, convert); len(keys) > 0 {
+func splitID(key []Ref, row event.RowID, convert func(c Ref, part string) (string, bool)) []string {
+	if keys := splitIDs(key, []event.RowID{row}, convert); len(keys) > 0 {
 		return keys[0]
 	}
 	return nil

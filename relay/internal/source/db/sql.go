@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // ReadRows implements Backend.Read for database/sql.
@@ -103,8 +103,8 @@ func Values[T any](ctx context.Context, db Queryer, query string, args ...any) (
 }
 
 // RowIDs is Values for row ids. database/sql would not scan a number into their type.
-func RowIDs(ctx context.Context, db Queryer, query string, args ...any) ([]relay.RowID, error) {
-	return Select(ctx, db, func(row *relay.RowID) []any { return []any{(*string)(row)} }, query, args...)
+func RowIDs(ctx context.Context, db Queryer, query string, args ...any) ([]event.RowID, error) {
+	return Select(ctx, db, func(row *event.RowID) []any { return []any{(*string)(row)} }, query, args...)
 }
 
 // Querier returns the Query of a Queryer. bound applies the statement timeout.

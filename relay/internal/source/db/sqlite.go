@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 type sqlite struct{ standard }
@@ -94,7 +94,7 @@ func (s sqlite) idLiteral(c Ref, part string) (string, bool) {
 	return idLiteral(s, KindText, strings.TrimPrefix(part, "%t"))
 }
 
-func (s sqlite) RowsIn(key []Ref, rows []relay.RowID) string {
+func (s sqlite) RowsIn(key []Ref, rows []event.RowID) string {
 	keys := splitIDs(key, rows, s.idLiteral)
 	switch {
 	case len(keys) == 0:
@@ -105,7 +105,7 @@ func (s sqlite) RowsIn(key []Ref, rows []relay.RowID) string {
 	return keyColumns(key) + " IN (SELECT * FROM (VALUES " + Join(keys, ",", tuple) + "))" // a bare VALUES list would not use the index
 }
 
-func (s sqlite) IDValues(key []Ref, row relay.RowID) []string { return splitID(key, row, s.idLiteral) }
+func (s sqlite) IDValues(key []Ref, row event.RowID) []string { return splitID(key, row, s.idLiteral) }
 func (s sqlite) IDTime(_ Ref, text string) string             { return s.Literal(text) }
 
 // Digest calls a function that package sqlite adds to its connections.

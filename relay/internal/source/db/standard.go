@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // BlocksWriters precedes a recommended statement that holds up the services' transactions until it ends.
@@ -82,8 +82,8 @@ func Join[T any](items []T, separator string, render func(T) string) string {
 }
 
 // IntegerList joins row ids with commas. It does not quote them, so the caller must have parsed them as integers.
-func IntegerList(rows []relay.RowID) string {
-	return Join(rows, ",", func(row relay.RowID) string { return string(row) })
+func IntegerList(rows []event.RowID) string {
+	return Join(rows, ",", func(row event.RowID) string { return string(row) })
 }
 
 func tuple(items []string) string { return "(" + strings.Join(items, ", ") + ")" }

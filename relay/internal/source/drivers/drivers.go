@@ -6,14 +6,14 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres"
 	"github.com/postrider/postrider/relay/internal/source/table"
 )
 
 // Connect implements table.Connect.
-func Connect(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+func Connect(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 	switch db.EngineOf(o.URL) {
 	case outbox.Postgres:
 		return postgres.TableAccess(ctx, o)
@@ -27,6 +27,6 @@ func Connect(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
 
 // UnknownScheme quotes nothing: in a malformed URL, the text before the first colon can hold a password.
 func UnknownScheme() error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url",
 		Reason: "invalid or unsupported URL", Fix: "use postgres://, mysql://, mariadb:// or sqlite:"}
 }

@@ -9,7 +9,7 @@ import (
 	_ "modernc.org/sqlite" // database/sql driver "sqlite"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/mysql"
 	"github.com/postrider/postrider/relay/internal/source/mysql/binlog"
@@ -26,10 +26,10 @@ func OpenMySQL(ctx context.Context, url string) (*sql.DB, error) { return mysql.
 // OpenBinlog opens the change log of MySQL or MariaDB.
 func OpenBinlog(ctx context.Context, o cdc.Options) (cdc.Log, error) { return binlog.Open(ctx, o) }
 
-func connectMySQL(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+func connectMySQL(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 	return mysql.TableAccess(ctx, o)
 }
 
-func connectSQLite(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+func connectSQLite(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 	return sqlite.TableAccess(ctx, o)
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
 
@@ -73,7 +73,7 @@ type Stored struct {
 	// Running means that the group has other members.
 	Running bool
 	// Listed reports whether the saved progress lists a row, so that a takeover will mark it.
-	Listed func(context.Context, relay.RowID) (bool, error)
+	Listed func(context.Context, event.RowID) (bool, error)
 }
 
 // bindings returns those that a table is compared with. Lanes can differ for a few seconds after a failover.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
 
@@ -38,8 +38,8 @@ func TestDecide_AnotherServerProcessNeedsAKnownAddress(t *testing.T) {
 				require.Equal(t, Successor, d.Relation, c)
 				require.NoError(t, d.Refusal, c)
 			} else {
-				require.Contains(t, relay.AsSetup(d.Refusal).Fix, "postrider lanes reset", c)
-				require.Contains(t, relay.AsSetup(d.Refusal).Fix, `database.known_addresses: "`+c.after, c)
+				require.Contains(t, event.AsSetup(d.Refusal).Fix, "postrider lanes reset", c)
+				require.Contains(t, event.AsSetup(d.Refusal).Fix, `database.known_addresses: "`+c.after, c)
 			}
 		})
 	}
@@ -78,7 +78,7 @@ func TestDecide_ComparesIdentitiesAndEvents(t *testing.T) {
 			func(d *database) { d.origin, d.rows = position.Origin{Server: "first", Started: 2}, nil }, Successor},
 		"no system identifier":               {shop, unknown, "db:1", prune, Successor},
 		"no system identifier elsewhere":     {unknown, unknown, "staging:1", keep, Copy},
-		"no system identifier, other events": {unknown, shop, "db:1", func(d *database) { d.rows["1"] = relay.EventRow{} }, Another},
+		"no system identifier, other events": {unknown, shop, "db:1", func(d *database) { d.rows["1"] = event.EventRow{} }, Another},
 	} {
 		w, db := newWorld(t), newDatabase()
 		w.known, db.identity, db.origin.Started = "listed", c.before, 1

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
 
@@ -18,7 +18,7 @@ func (s *Site) refuse(d Decision) error {
 	sameNames := position.SameNames(b.Table, table)
 	switch {
 	case b.Cloned:
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox " + s.Outbox,
+		return &event.SetupError{Kind: event.SetupConflict, Thing: "outbox " + s.Outbox,
 			Reason: "its table is a copy of " + b.Table + ", and has unsent events of that outbox",
 			Fix: "if it is a backup, leave it out with discover.except\n" +
 				"to relay it, delete the rows that it must not publish, then run: " + resetCommand}
@@ -57,7 +57,7 @@ func (s *Site) refuseMove(reason string, more ...string) error {
 }
 
 func (s *Site) conflict(reason string, fixes ...string) error {
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox.name " + s.Outbox, Reason: reason, Fix: strings.Join(fixes, "\n")}
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "outbox.name " + s.Outbox, Reason: reason, Fix: strings.Join(fixes, "\n")}
 }
 
 // isParkedTableOf compares two identities. It does not recognize a long name, whose parked table is named with a hash.

@@ -3,7 +3,7 @@ package lineage
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
 
@@ -25,5 +25,5 @@ type serverOnly struct {
 func (s serverOnly) Identity(context.Context) (string, error)                { return s.identity, nil }
 func (serverOnly) Find(context.Context, position.Witness) (Finding, error)   { return Sent, nil }
 func (serverOnly) Continues(context.Context, position.Witness) (bool, error) { return false, nil }
-func (serverOnly) Row(context.Context, string) (*relay.EventRow, error)      { return nil, nil }
-func (serverOnly) Waiting(context.Context) ([]relay.EventRow, error)         { return nil, nil }
+func (serverOnly) Row(context.Context, string) (*event.EventRow, error)      { return nil, nil }
+func (serverOnly) Waiting(context.Context) ([]event.EventRow, error)         { return nil, nil }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
 
@@ -18,7 +18,7 @@ type Sample struct {
 }
 
 // sampleOf hashes the time and the payload too, because unrelated tables can have equal ids.
-func (s *Site) sampleOf(e *relay.Event, waited time.Duration) Sample {
+func (s *Site) sampleOf(e *event.Event, waited time.Duration) Sample {
 	contents := position.Digest(e.AggregateID, e.CreatedAt.UnixMicro(), string(e.Payload))
 	sample := Sample{Witness: position.WitnessOf(string(e.Row), strings.TrimPrefix(e.ID, s.EventIDPrefix), contents)}
 	if waited > 0 && !e.CreatedAt.IsZero() {
@@ -56,7 +56,7 @@ func (s *Site) Resample(ctx context.Context) error {
 	return err
 }
 
-func (s *Site) recentRow(ctx context.Context, own position.Origin) (*relay.EventRow, error) {
+func (s *Site) recentRow(ctx context.Context, own position.Origin) (*event.EventRow, error) {
 	row, err := s.Row(ctx, own.Last.Row)
 	if err != nil || row != nil && position.WitnessOf(own.Last.Row, row.ID, row.AggregateID) == own.Last {
 		return row, err

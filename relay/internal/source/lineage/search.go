@@ -3,7 +3,7 @@ package lineage
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
 
@@ -59,7 +59,7 @@ func (s *Site) mayBeRewound(ctx context.Context, st Stored, d Decision, intent I
 	case intent == Confirm:
 		return true, nil
 	case found == Unmarked: // A crash leaves it so too, but then the takeover marks it.
-		listed, err := st.Listed(ctx, relay.RowID(last.Row))
+		listed, err := st.Listed(ctx, event.RowID(last.Row))
 		return !listed, err
 	}
 	// A table that deletes its rows normally lacks the last one.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
 
@@ -36,9 +36,9 @@ type Table interface {
 	// Continues reports whether the database has the last published event or, in log-only mode, the log position.
 	Continues(context.Context, position.Witness) (bool, error)
 	// Row reads a row with its payload, or returns nil.
-	Row(ctx context.Context, id string) (*relay.EventRow, error)
+	Row(ctx context.Context, id string) (*event.EventRow, error)
 	// Waiting lists some of the unsent rows.
-	Waiting(context.Context) ([]relay.EventRow, error)
+	Waiting(context.Context) ([]event.EventRow, error)
 }
 
 // Options are the parts of a Site that never change.
@@ -57,7 +57,7 @@ type Options struct {
 	// Search carries out a starting relay's Decision.Search. It may be nil.
 	Search func(context.Context, Decision) error
 	// FindReplays tells which of the given rows an operator may have queued again. It may be nil.
-	FindReplays func(context.Context, map[relay.RowID]bool) (map[relay.RowID]bool, error)
+	FindReplays func(context.Context, map[event.RowID]bool) (map[event.RowID]bool, error)
 }
 
 // Site is where a relay's table is now, and where it has been while the relay ran. It is safe for concurrent use.
@@ -137,7 +137,7 @@ func (s *Site) Adopt(bound Binding) {
 }
 
 // Sent records an event that the relay has published. With Failed, it makes a Site an observer of the engine.
-func (s *Site) Sent(e *relay.Event, _ relay.Receipt, commitToAck, sendToAck time.Duration) {
+func (s *Site) Sent(e *event.Event, _ event.Receipt, commitToAck, sendToAck time.Duration) {
 	if len(e.Row) > maxWitnessID {
 		return
 	}
@@ -150,7 +150,7 @@ func (s *Site) Sent(e *relay.Event, _ relay.Receipt, commitToAck, sendToAck time
 }
 
 // Failed does nothing.
-func (*Site) Failed(*relay.Event, *relay.Failure, relay.State) {}
+func (*Site) Failed(*event.Event, *event.Failure, event.State) {}
 
 // Binding returns what a relay stores about its table. It makes no request.
 func (s *Site) Binding() Binding {

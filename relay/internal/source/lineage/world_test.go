@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/text/hostpattern"
 )
@@ -27,12 +27,12 @@ var written = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 type database struct {
 	identity       string
 	origin         position.Origin
-	rows           map[string]relay.EventRow
+	rows           map[string]event.EventRow
 	differs, locks bool
 }
 
 func newDatabase() *database {
-	return &database{identity: shop, origin: position.Origin{Server: "first"}, rows: map[string]relay.EventRow{}}
+	return &database{identity: shop, origin: position.Origin{Server: "first"}, rows: map[string]event.EventRow{}}
 }
 
 // on returns the same data in another server process. That can be a restart, a replica or a copy.
@@ -41,7 +41,7 @@ func (d *database) on(server string) *database {
 }
 
 func (d *database) write(id string) {
-	d.rows[id] = relay.EventRow{Event: relay.Event{Row: relay.RowID(id), ID: "e" + id, State: relay.StateNew, CreatedAt: written, Age: time.Hour}}
+	d.rows[id] = event.EventRow{Event: event.Event{Row: event.RowID(id), ID: "e" + id, State: event.StateNew, CreatedAt: written, Age: time.Hour}}
 }
 
 // publish sends a row when it has the given age. site is nil for a release that records nothing.
@@ -49,9 +49,9 @@ func (d *database) publish(site *Site, id string, age time.Duration) {
 	d.write(id)
 	row := d.rows[id]
 	if site != nil {
-		site.Sent(&row.Event, relay.Receipt{}, age, 0)
+		site.Sent(&row.Event, event.Receipt{}, age, 0)
 	}
-	row.State, row.SentAt = relay.StateSent, written.Add(age)
+	row.State, row.SentAt = event.StateSent, written.Add(age)
 	d.rows[id] = row
 }
 
@@ -59,11 +59,11 @@ func (d *database) Origin(context.Context) (position.Origin, error)            {
 func (d *database) Contradicts(context.Context, position.Origin) (bool, error) { return d.differs, nil }
 func (d *database) Shared(context.Context) (bool, error)                       { return d.locks, nil }
 func (d *database) Identity(context.Context) (string, error)                   { return d.identity, nil }
-func (d *database) Waiting(context.Context) (rows []relay.EventRow, _ error) {
-	return slices.DeleteFunc(slices.Collect(maps.Values(d.rows)), func(r relay.EventRow) bool { return r.State == relay.StateSent }), nil
+func (d *database) Waiting(context.Context) (rows []event.EventRow, _ error) {
+	return slices.DeleteFunc(slices.Collect(maps.Values(d.rows)), func(r event.EventRow) bool { return r.State == event.StateSent }), nil
 }
 
-func (d *database) Row(_ context.Context, id string) (*relay.EventRow, error) {
+func (d *database) Row(_ context.Context, id string) (*event.EventRow, error) {
 	if row, ok := d.rows[id]; ok {
 		return &row, nil
 	}
@@ -77,7 +77,7 @@ func (d *database) Find(_ context.Context, w position.Witness) (Finding, error) 
 		return Absent, nil
 	case position.WitnessOf(w.Row, row.ID, "") != w:
 		return Reused, nil
-	case row.State != relay.StateSent:
+	case row.State != event.StateSent:
 		return Unmarked, nil
 	}
 	return Sent, nil
@@ -98,7 +98,7 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	return &world{t: t, options: Options{KeepsSent: true, Receipts: true},
-		Stored: Stored{Expired: true, Listed: func(context.Context, relay.RowID) (bool, error) { return false, nil }}}
+		Stored: Stored{Expired: true, Listed: func(context.Context, event.RowID) (bool, error) { return false, nil }}}
 }
 
 func eachClaim(t *testing.T, f func(t *testing.T, w *world)) {

@@ -37,7 +37,7 @@ func (s *tableDriver) suspect() {
 	s.owner.Suspect()
 }
 
-// Acquire implements relay.Store with named locks of the server, in a session outside the pool: they die with it.
+// Acquire implements event.Store with named locks of the server, in a session outside the pool: they die with it.
 // It asks each second rather than waiting in the server, so that ctx is heard.
 func (s *tableDriver) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
 	locks := locksession.Open(ctx, dburl.Scope(s.options.URL)+"\x00"+s.options.Relay, locksession.Driver[*lockSession]{

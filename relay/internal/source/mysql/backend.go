@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -40,7 +40,7 @@ func (s *tableDriver) Write(ctx context.Context, statements ...string) (n int64,
 	defer cancel()
 	err = s.markTx(ctx, nil, func(tx *sql.Tx) (err error) {
 		if n, err = backend.ExecAll(ctx, tx, statements); number(err) == errLockWait {
-			return &markerr.RejectedError{Err: markerr.ErrLocked}
+			return &event.RejectedError{Err: event.ErrLocked}
 		} else if err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // BenchmarkStore_Drain reads and marks b.N events of 300 B as a relay does: the next batch is read
@@ -18,7 +18,7 @@ import (
 func BenchmarkStore_Drain(b *testing.B) {
 	for _, v := range []flavour{mysqlServer, mariadbServer} {
 		for _, batch := range []int{1000, 2000} {
-			for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows} {
+			for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimRows} {
 				b.Run(fmt.Sprintf("%s/%s/%d", v.name, claim, batch), func(b *testing.B) {
 					if os.Getenv(v.env) == "" {
 						b.Skipf("set %s, for example with dev/servers up", v.env)
@@ -30,7 +30,7 @@ func BenchmarkStore_Drain(b *testing.B) {
 	}
 }
 
-func drain(b *testing.B, v flavour, claim relay.ClaimMode, batch int) {
+func drain(b *testing.B, v flavour, claim event.ClaimMode, batch int) {
 	dsn, db := v.newDatabase(b, "")
 	payload := strings.Repeat("x", 300)
 	for n := 0; n < b.N; {
@@ -46,23 +46,23 @@ func drain(b *testing.B, v flavour, claim relay.ClaimMode, batch int) {
 		_, err := db.ExecContext(b.Context(), q.String())
 		require.NoError(b, err)
 	}
-	s, err := openWithDriver(b.Context(), relay.StoreOptions{URL: dsn, Name: "bench", Relay: "bench", Table: ownTable(),
+	s, err := openWithDriver(b.Context(), event.StoreOptions{URL: dsn, Name: "bench", Relay: "bench", Table: ownTable(),
 		Claim: claim})
 	require.NoError(b, err)
 	defer s.Close()
 	b.ResetTimer()
 	var (
 		mu      sync.Mutex
-		busy    = map[relay.RowID]struct{}{}
-		batches = make(chan []*relay.Event, 1)
+		busy    = map[event.RowID]struct{}{}
+		batches = make(chan []*event.Event, 1)
 		wg      sync.WaitGroup
 	)
 	wg.Go(func() {
 		for evs := range batches {
-			outs := make([]relay.Outcome, len(evs))
+			outs := make([]event.Outcome, len(evs))
 			for i, e := range evs {
-				outs[i] = relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: relay.StateSent,
-					Receipt: relay.Receipt{Topic: "order-events", Partition: int32(i % 12), Offset: int64(i)}}
+				outs[i] = event.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: event.StateSent,
+					Receipt: event.Receipt{Topic: "order-events", Partition: int32(i % 12), Offset: int64(i)}}
 			}
 			lost, err := s.Settle(context.Background(), outs)
 			if err != nil || len(lost) > 0 {
@@ -76,7 +76,7 @@ func drain(b *testing.B, v flavour, claim relay.ClaimMode, batch int) {
 		}
 	})
 	for read := 0; read < b.N; {
-		f := relay.Fetch{Limit: batch, MaxBytes: 8 << 20}
+		f := event.Fetch{Limit: batch, MaxBytes: 8 << 20}
 		mu.Lock()
 		for row := range busy {
 			f.Busy = append(f.Busy, row)

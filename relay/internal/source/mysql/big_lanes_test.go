@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -45,7 +45,7 @@ func (v flavour) besideSent(t *testing.T) relaytest.BesideSent {
 	return relaytest.BesideSent{
 		Lanes: 16,
 		Open: func() relaytest.Store {
-			s := openStore(t, dsn, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, 16 })
+			s := openStore(t, dsn, ownTable(), func(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, 16 })
 			s.db.SetMaxOpenConns(1) // The counters belong to a session.
 			return meteredStore{s, t, counters(t, s).reads}
 		},

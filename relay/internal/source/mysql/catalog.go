@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -74,7 +74,7 @@ func (c *catalog) table() string { return ident(c.schema) + "." + ident(c.name) 
 
 // right is a set-up error about a missing right, with the statement that gives it.
 func (c *catalog) right(s server, reason, rights string, err error) error {
-	return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + c.table(), Reason: reason, Err: err,
+	return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + c.table(), Reason: reason, Err: err,
 		Fix: fmt.Sprintf("GRANT %s ON %s TO %s", rights, c.table(), s.user)}
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -29,7 +29,7 @@ func (s *tableDriver) CheckServer(ctx context.Context) error {
 	if err := cmp.Or(err, onPrimary(ctx, s.db)); err != nil || len(readOnly) == 0 {
 		return err
 	}
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "server", Reason: "is read-only (transaction_read_only)",
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "server", Reason: "is read-only (transaction_read_only)",
 		Fix: "point database.url at the primary\nif this is the primary, find out why transaction_read_only is ON"}
 }
 

@@ -9,8 +9,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/locksession"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -21,7 +20,7 @@ import (
 type tableDriver struct {
 	config  *driver.Config // of a session; holds the password, never shown
 	server  server
-	options relay.StoreOptions
+	options event.StoreOptions
 	table   atomic.Pointer[layout]
 	db      *sql.DB
 	shared  *serverPool // behind db, if other outboxes use it too
@@ -37,7 +36,7 @@ type tableDriver struct {
 
 // TableAccess connects on behalf of the relay's store. It is not for use by applications.
 // Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
-func TableAccess(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+func TableAccess(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 	o = table.WithDefaults(o)
 	config, err := parseURL(o.URL)
 	if err != nil {
@@ -58,7 +57,7 @@ func TableAccess(ctx context.Context, o relay.StoreOptions) (table.Driver, error
 
 func (s *tableDriver) explainOpen(err error) error {
 	if s.db != nil && tookTooLong(err) { // the server has answered before
-		return &relay.SetupError{Kind: relay.SetupUnreachable, Thing: fmt.Sprintf("table %q", s.options.Table.Name), Err: err,
+		return &event.SetupError{Kind: event.SetupUnreachable, Thing: fmt.Sprintf("table %q", s.options.Table.Name), Err: err,
 			Reason: fmt.Sprintf("query timed out after %s, although the server is reachable", s.options.StatementTimeout),
 			Fix:    "wait for the blocking ALTER TABLE or LOCK TABLES to finish; find it with SHOW PROCESSLIST"}
 	}
@@ -155,7 +154,7 @@ func (s *tableDriver) inTx(ctx context.Context, f func(*sql.Tx) error) error {
 		}
 		return tx.Commit()
 	})
-	if err != nil && markerr.AsRejected(err) == nil {
+	if err != nil && event.AsRejected(err) == nil {
 		s.suspect()
 	}
 	return err

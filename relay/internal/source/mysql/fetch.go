@@ -10,13 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
 )
 
 // Fetch implements table.Scanner. With ClaimRows it locks, claims and commits in one short transaction.
-func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (got relay.Fetched, err error) {
+func (s *tableDriver) Fetch(ctx context.Context, f event.Fetch) (got event.Fetched, err error) {
 	if s.owner.Away() {
 		return got, fmt.Errorf("read events: %w", s.owner.Explain(errAway))
 	}
@@ -30,7 +30,7 @@ func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (got relay.Fetch
 	if untimed {
 		t.Retries = append(slices.Clip(t.Retries), scan.Source{From: l.table + l.plan.statusIndex, Where: l.plan.untimed})
 	}
-	if err == nil && l.claim == relay.ClaimRows {
+	if err == nil && l.claim == event.ClaimRows {
 		err = s.inTx(ctx, func(tx *sql.Tx) (err error) {
 			got, err = s.claimRows(ctx, tx, &t, f)
 			return err
@@ -39,11 +39,11 @@ func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (got relay.Fetch
 		got, err = s.Scanner.Fetch(ctx, s.db, &t, f)
 	}
 	if number(err) == errNoIndex { // The index was dropped, perhaps for a better one.
-		got, err = relay.Fetched{More: true}, s.replan(ctx)
+		got, err = event.Fetched{More: true}, s.replan(ctx)
 	}
 	if err != nil {
 		s.suspect()
-		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
+		return event.Fetched{}, fmt.Errorf("read events: %w", err)
 	}
 	return l.Claims.End(got), nil
 }
@@ -65,7 +65,7 @@ func (l *layout) describeScan() {
 		LateCommits: true, Member: "(%s)", Join: "STRAIGHT_JOIN", ParseTime: parseInstant,
 	}
 	for _, b := range l.is.BlockingStates {
-		if b.State == relay.StateDead { // Telling discarded rows apart would take a lookup for each.
+		if b.State == event.StateDead { // Telling discarded rows apart would take a lookup for each.
 			b.Condition = col(l.cols.Status) + " = " + l.is.Values.Dead
 		}
 		l.scan.BlockerDigests = append(l.scan.BlockerDigests,
@@ -89,7 +89,7 @@ func (l *layout) describeScan() {
 	}
 }
 
-// laneOf is relay.LaneOf of bytes in SQL.
+// laneOf is event.LaneOf of bytes in SQL.
 func laneOf(bytes string, n int32) string {
 	return fmt.Sprintf("CAST(CONV(LEFT(SHA2(%s, 256), 8), 16, 10) AS UNSIGNED) %% %d", bytes, n)
 }
@@ -103,7 +103,7 @@ func (l *layout) eventColumns() string {
 	if l.cols.CreatedAt != "" {
 		created = instant(l.cols.CreatedAt)
 	}
-	if l.claim == relay.ClaimRows {
+	if l.claim == event.ClaimRows {
 		stamp = "CAST(" + l.now(l.ClaimColumn()) + " AS CHAR)"
 	}
 	return strings.Join([]string{

@@ -19,7 +19,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -59,7 +59,7 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 			t.Run("read_only", func(t *testing.T) {
 				set(t, "read_only", "1")
 				for _, as := range []string{u.String(), dsn} {
-					refused(t, as, ownTable(), relay.SetupUnreachable, "read-only", "read_only")
+					refused(t, as, ownTable(), event.SetupUnreachable, "read-only", "read_only")
 				}
 			})
 			// Sessions outlive a switch-over, and what was marked since on the new primary is NEW on the old one.
@@ -68,14 +68,14 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 				lost, err := s.Acquire(t.Context(), nil)
 				require.NoError(t, err)
 				write(t, db, "a-1")
-				head := fetch(t, s, relay.Fetch{})[0]
+				head := fetch(t, s, event.Fetch{})[0]
 				t.Run("", func(t *testing.T) {
 					set(t, "read_only", "1")
-					_, err := s.Fetch(t.Context(), relay.Fetch{Limit: 1})
+					_, err := s.Fetch(t.Context(), event.Fetch{Limit: 1})
 					require.ErrorIs(t, err, errDemoted)
 					_, err = s.Doubts(t.Context(), 1)
 					require.ErrorIs(t, err, errDemoted)
-					_, err = s.StillBlocking(t.Context(), []relay.RowID{head.Row})
+					_, err = s.StillBlocking(t.Context(), []event.RowID{head.Row})
 					require.ErrorIs(t, err, errDemoted)
 					select {
 					case <-lost:
@@ -85,11 +85,11 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 					_, err = s.Acquire(t.Context(), nil)
 					require.ErrorIs(t, err, errDemoted)
 				})
-				settle(t, s, outcome(head, relay.StateSent))
+				settle(t, s, outcome(head, event.StateSent))
 			})
 			t.Run("read-only transactions", func(t *testing.T) {
 				set(t, readOnly, "1")
-				refused(t, u.String(), ownTable(), relay.SetupUsage, "read-only")
+				refused(t, u.String(), ownTable(), event.SetupUsage, "read-only")
 			})
 			t.Run("not strict", func(t *testing.T) {
 				set(t, "sql_mode", "'NO_BACKSLASH_ESCAPES'")
@@ -120,7 +120,7 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 				s := openStore(t, root.String(), k.table)
 				_, err = db.ExecContext(t.Context(), insertOne(s.layout()), "e", "k")
 				require.NoError(t, err)
-				evs := fetch(t, s, relay.Fetch{})
+				evs := fetch(t, s, event.Fetch{})
 				require.Len(t, evs, 1)
 				require.WithinDuration(t, time.Now(), evs[0].CreatedAt, time.Minute)
 			})
@@ -129,7 +129,7 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 					set(t, "require_secure_transport", "1")
 					u := *u
 					u.RawQuery = "tls=false"
-					refused(t, u.String(), ownTable(), relay.SetupUsage, "requires an encrypted connection")
+					refused(t, u.String(), ownTable(), event.SetupUsage, "requires an encrypted connection")
 					u.RawQuery = ""
 					openStore(t, u.String(), ownTable())
 				})
@@ -214,18 +214,18 @@ func works(t *testing.T, s *testStore, dsn string, v flavour, key string) {
 	db := v.pool(t, *u)
 	_, err = db.ExecContext(t.Context(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload) VALUES (UUID(), 'o', ?, 't', '')`, key)
 	require.NoError(t, err)
-	evs := fetch(t, s, relay.Fetch{})
+	evs := fetch(t, s, event.Fetch{})
 	require.Len(t, evs, 1)
 	require.Equal(t, key, *evs[0].Key)
 	require.Equal(t, key, evs[0].AggregateID, "text as it was written")
 	require.WithinDuration(t, time.Now(), evs[0].CreatedAt, time.Minute)
-	o := outcome(evs[0], relay.StateFailed)
+	o := outcome(evs[0], event.StateFailed)
 	o.RetryAfter, o.LastError = 0, `it's a \ "quoted" error`
 	settle(t, s, o)
-	evs = fetch(t, s, relay.Fetch{Blocked: []relay.Blocked{{Key: key, Head: evs[0].Row}}})
+	evs = fetch(t, s, event.Fetch{Blocked: []event.Blocked{{Key: key, Head: evs[0].Row}}})
 	require.Len(t, evs, 1)
 	row, _, err := s.Get(t.Context(), evs[0].ID)
 	require.NoError(t, err)
 	require.Equal(t, o.LastError, row.LastError)
-	settle(t, s, outcome(evs[0], relay.StateSent))
+	settle(t, s, outcome(evs[0], event.StateSent))
 }

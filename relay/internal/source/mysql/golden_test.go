@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/golden"
 )
 
@@ -14,9 +14,9 @@ func TestStatements_MatchTheGoldenFiles(t *testing.T) {
 	t.Parallel()
 	for _, k := range kinds(mysqlServer) {
 		dsn, _ := mysqlServer.newDatabase(t, k.ddl)
-		s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: dsn, Table: k.table, Claim: relay.ClaimLanes, Lanes: 6})
+		s, err := openWithDriver(t.Context(), event.StoreOptions{URL: dsn, Table: k.table, Claim: event.ClaimLanes, Lanes: 6})
 		require.NoError(t, err)
-		require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 0}, {Lane: 1}, {Lane: 2}, {Lane: 3}, {Lane: 4}, {Lane: 5}}))
+		require.NoError(t, s.Own(t.Context(), []event.OwnLane{{Lane: 0}, {Lane: 1}, {Lane: 2}, {Lane: 3}, {Lane: 4}, {Lane: 5}}))
 		require.NoError(t, s.Close())
 		l := s.layout()
 		var pairs []string

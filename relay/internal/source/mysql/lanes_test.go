@@ -5,16 +5,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
 const testLanes = 16
 
-func inLanes(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes }
+func inLanes(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, testLanes }
 
 // eachLane returns the keys of a table, lane by lane.
-func eachLane(t *testing.T, dsn string, table relay.Table) []string {
+func eachLane(t *testing.T, dsn string, table event.Table) []string {
 	t.Helper()
 	return relaytest.EachLane(t, openStore(t, dsn, table, inLanes), testLanes)
 }
@@ -22,8 +22,8 @@ func eachLane(t *testing.T, dsn string, table relay.Table) []string {
 func TestLanes_Refused(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, _ := v.newDatabase(t, "")
-		_, err := openWithDriver(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable(), Claim: relay.ClaimLanes})
-		require.Equal(t, "relay.lanes", relay.AsSetup(err).Thing)
+		_, err := openWithDriver(t.Context(), event.StoreOptions{URL: dsn, Table: ownTable(), Claim: event.ClaimLanes})
+		require.Equal(t, "relay.lanes", event.AsSetup(err).Thing)
 		s := openStore(t, dsn, ownTable())
 		require.ErrorContains(t, s.Own(t.Context(), nil), "claim: single")
 	})
@@ -62,7 +62,7 @@ func TestLanes_Columns(t *testing.T) {
 					require.NoError(t, err)
 					want = []string{"1", "2", "3", "4", "5"}
 				}
-				table := relay.Table{Name: "events", AfterSend: "delete", Columns: relay.Columns{ID: "id", MessageKey: "k", Payload: "payload"}}
+				table := event.Table{Name: "events", AfterSend: "delete", Columns: event.Columns{ID: "id", MessageKey: "k", Payload: "payload"}}
 				require.ElementsMatch(t, want, eachLane(t, dsn, table))
 			})
 		}
@@ -74,9 +74,9 @@ func TestLanes_AllAreFree(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, _ := v.newDatabase(t, "")
 		s := openStore(t, dsn, ownTable(), inLanes)
-		var all []relay.OwnLane
+		var all []event.OwnLane
 		for lane := range int32(testLanes) {
-			all = append(all, relay.OwnLane{Lane: lane})
+			all = append(all, event.OwnLane{Lane: lane})
 		}
 		require.NoError(t, s.Own(t.Context(), all))
 		require.Empty(t, s.layout().Lanes.Filter("lane"))

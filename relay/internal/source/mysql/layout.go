@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -27,10 +27,10 @@ type layout struct {
 	is, was state.Conditions
 	table   string
 	catalog catalog
-	cols    relay.Columns // resolved, "" where the table has none
+	cols    event.Columns // resolved, "" where the table has none
 	own     bool
 	delete  bool // sent rows are deleted
-	claim   relay.ClaimMode
+	claim   event.ClaimMode
 	prefix  string // of event ids
 	ids     scan.IDs
 	key     string
@@ -38,7 +38,7 @@ type layout struct {
 	scan    scan.Table
 }
 
-// newLayout makes the checks that only MySQL needs. Every problem is a *relay.SetupError.
+// newLayout makes the checks that only MySQL needs. Every problem is a *event.SetupError.
 func newLayout(ctx context.Context, db *sql.DB, s server, c catalog, t *table.Layout) (*layout, error) {
 	o := t.Options
 	l := &layout{Layout: t, table: c.table(), catalog: c, cols: t.Columns, own: o.Table.Own, delete: o.Table.AfterSend == "delete",
@@ -171,7 +171,7 @@ func (l *layout) roundUp(name string) int64 {
 	return int64(math.Pow10(6-c.precision)) - 1
 }
 
-// tag is relay.Event.Tag, or NULL. ref refers to a column.
+// tag is event.Event.Tag, or NULL. ref refers to a column.
 func (l *layout) tag(ref func(name string) string) string {
 	return cmp.Or(sqlstore.TagExpr(outbox.MySQL, &l.cols, l.claim, func(name string) backend.Ref {
 		c, _ := l.catalog.column(name)

@@ -15,8 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -39,17 +38,17 @@ func TestCase_C04_writers_meet_no_deadlock(t *testing.T) {
 					tier.Full(t)
 				}
 				if k.name == "own" {
-					c04(t, v, k, relay.ClaimRows, lasting)
+					c04(t, v, k, event.ClaimRows, lasting)
 				} else {
-					c04(t, v, k, relay.ClaimRows, lasting/4)
+					c04(t, v, k, event.ClaimRows, lasting/4)
 				}
 			})
-			t.Run(k.name+"/lanes", func(t *testing.T) { c04(t, v, k, relay.ClaimLanes, lasting/4) })
+			t.Run(k.name+"/lanes", func(t *testing.T) { c04(t, v, k, event.ClaimLanes, lasting/4) })
 		}
 	})
 }
 
-func c04(t *testing.T, v flavour, k kind, claim relay.ClaimMode, lasting time.Duration) {
+func c04(t *testing.T, v flavour, k kind, claim event.ClaimMode, lasting time.Duration) {
 	p := &tables{t: t, flavour: v, kind: k}
 	f := p.make(t)
 	f.t = t
@@ -92,10 +91,10 @@ func c04(t *testing.T, v flavour, k kind, claim relay.ClaimMode, lasting time.Du
 		})
 	}
 	for i := range int32(3) {
-		st, err := f.Open(t.Context(), relay.StoreOptions{Relay: fmt.Sprint(i), Claim: claim, Lanes: 3, ClaimTimeout: time.Second})
+		st, err := f.Open(t.Context(), event.StoreOptions{Relay: fmt.Sprint(i), Claim: claim, Lanes: 3, ClaimTimeout: time.Second})
 		require.NoError(t, err)
-		if claim == relay.ClaimLanes {
-			require.NoError(t, st.Own(t.Context(), []relay.OwnLane{{Lane: i}}))
+		if claim == event.ClaimLanes {
+			require.NoError(t, st.Own(t.Context(), []event.OwnLane{{Lane: i}}))
 		}
 		wg.Go(func() {
 			for began := time.Now(); ctx.Err() == nil; {
@@ -150,25 +149,25 @@ func insertOne(l *layout) string {
 }
 
 // relayOnce claims 200 rows and marks most as sent, some as failed, and gives some back.
-func relayOnce(ctx context.Context, st relay.Store) (marked int64, err error) {
-	got, err := st.Fetch(ctx, relay.Fetch{Limit: 200, MaxBytes: 1 << 20})
+func relayOnce(ctx context.Context, st event.Store) (marked int64, err error) {
+	got, err := st.Fetch(ctx, event.Fetch{Limit: 200, MaxBytes: 1 << 20})
 	if err != nil {
 		return 0, err
 	}
-	var outs []relay.Outcome
+	var outs []event.Outcome
 	for _, e := range got.Events {
-		o := relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: relay.StateSent,
-			Receipt: relay.Receipt{Topic: "orders", Offset: 1}}
+		o := event.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: event.StateSent,
+			Receipt: event.Receipt{Topic: "orders", Offset: 1}}
 		switch rand.IntN(20) {
 		case 0:
-			o.State, o.Attempt, o.RetryAfter, o.LastError = relay.StateFailed, true, 50*time.Millisecond, "TEST"
+			o.State, o.Attempt, o.RetryAfter, o.LastError = event.StateFailed, true, 50*time.Millisecond, "TEST"
 		case 1:
-			o.State = relay.StateNew
+			o.State = event.StateNew
 		}
 		outs = append(outs, o)
 	}
 	for range 6 { // the relay, not the store, retries the marks of locked rows
-		if _, err = st.Settle(ctx, outs); !errors.Is(err, markerr.ErrLocked) {
+		if _, err = st.Settle(ctx, outs); !errors.Is(err, event.ErrLocked) {
 			break
 		}
 	}
@@ -206,15 +205,15 @@ func TestStore_Settle_waits_for_a_held_row(t *testing.T) {
 		dsn, db := v.newDatabase(t, "")
 		s := openStore(t, dsn, ownTable())
 		write(t, db, "a-1", "a-2")
-		evs := fetch(t, s, relay.Fetch{})
+		evs := fetch(t, s, event.Fetch{})
 		tx, err := db.BeginTx(t.Context(), nil)
 		require.NoError(t, err)
 		_, err = tx.ExecContext(t.Context(), "SELECT * FROM outbox_events WHERE event_id = 'a-2' FOR UPDATE")
 		require.NoError(t, err)
 		done := make(chan error, 1)
 		go func() {
-			_, err := s.Settle(context.Background(), []relay.Outcome{outcome(evs[0], relay.StateSent),
-				outcome(evs[1], relay.StateSent)})
+			_, err := s.Settle(context.Background(), []event.Outcome{outcome(evs[0], event.StateSent),
+				outcome(evs[1], event.StateSent)})
 			done <- err
 		}()
 		waitForLock(t, db)
@@ -223,7 +222,7 @@ func TestStore_Settle_waits_for_a_held_row(t *testing.T) {
 			require.Fail(t, "did not wait", "%v", err)
 		default:
 		}
-		require.Empty(t, fetch(t, s, relay.Fetch{Busy: []relay.RowID{evs[0].Row, evs[1].Row}}), "reads wait for nobody")
+		require.Empty(t, fetch(t, s, event.Fetch{Busy: []event.RowID{evs[0].Row, evs[1].Row}}), "reads wait for nobody")
 		require.NoError(t, tx.Rollback())
 		require.NoError(t, <-done)
 	})
@@ -256,17 +255,17 @@ JOIN information_schema.processlist p ON p.id = x.trx_mysql_thread_id WHERE x.tr
 func TestStore_Fetch_passes_over_held_rows(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, db := v.newDatabase(t, "")
-		s := openStore(t, dsn, ownTable(), func(o *relay.StoreOptions) { o.Claim = relay.ClaimRows })
+		s := openStore(t, dsn, ownTable(), func(o *event.StoreOptions) { o.Claim = event.ClaimRows })
 		write(t, db, "a-1", "b-1", "c-1")
 		tx, err := db.BeginTx(t.Context(), nil)
 		require.NoError(t, err)
 		_, err = tx.ExecContext(t.Context(), "SELECT * FROM outbox_events WHERE event_id = 'b-1' FOR UPDATE")
 		require.NoError(t, err)
-		require.Equal(t, []string{"a-1", "c-1"}, ids(fetch(t, s, relay.Fetch{})))
+		require.Equal(t, []string{"a-1", "c-1"}, ids(fetch(t, s, event.Fetch{})))
 		require.NoError(t, tx.Rollback())
 		var got []string
 		for deadline := time.Now().Add(time.Minute); len(got) == 0 && time.Now().Before(deadline); {
-			got = ids(fetch(t, s, relay.Fetch{})) // a skipped row is retried after a backoff
+			got = ids(fetch(t, s, event.Fetch{})) // a skipped row is retried after a backoff
 		}
 		require.Equal(t, []string{"b-1"}, got)
 	})
@@ -276,7 +275,7 @@ func TestStore_Acquire_loses_with_its_session(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, db := v.newDatabase(t, "")
 		one, two := openStore(t, dsn, ownTable()), openStore(t, dsn, ownTable(),
-			func(o *relay.StoreOptions) { o.Relay = "relay-2" })
+			func(o *event.StoreOptions) { o.Relay = "relay-2" })
 		lost, err := one.Acquire(t.Context(), nil)
 		require.NoError(t, err)
 		holder, in := make(chan string, 1), make(chan error, 1)
@@ -304,7 +303,7 @@ func TestStore_Acquire_loses_with_its_session(t *testing.T) {
 func TestTableLock_half_free(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, db := v.newDatabase(t, "")
-		l := openStore(t, dsn, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, 4 }).tableLock()
+		l := openStore(t, dsn, ownTable(), func(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, 4 }).tableLock()
 		leaving, err := db.Conn(t.Context())
 		require.NoError(t, err)
 		defer leaving.Close()
@@ -374,7 +373,7 @@ func awaitRetaken(t *testing.T, db *sql.DB, s *testStore, killed int64) {
 func TestStore_Acquire_RetakesPastASessionThatIsEnding(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, db := v.newDatabase(t, "")
-		one := openStore(t, dsn, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, 4 })
+		one := openStore(t, dsn, ownTable(), func(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, 4 })
 		_, err := one.Acquire(t.Context(), nil)
 		require.NoError(t, err)
 		l := one.tableLock()
@@ -405,11 +404,11 @@ func TestStore_Acquire_RetakesPastASessionThatIsEnding(t *testing.T) {
 // table is taken anew; if others came first they do not.
 func TestStore_Acquire_retakes(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
-		for _, claim := range []relay.ClaimMode{relay.ClaimRows, relay.ClaimLanes} {
+		for _, claim := range []event.ClaimMode{event.ClaimRows, event.ClaimLanes} {
 			dsn, db := v.newDatabase(t, "")
-			one := openStore(t, dsn, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = claim, 4 })
-			if claim == relay.ClaimLanes {
-				require.NoError(t, one.Own(t.Context(), []relay.OwnLane{{Lane: 0}, {Lane: 1}, {Lane: 2}, {Lane: 3}}))
+			one := openStore(t, dsn, ownTable(), func(o *event.StoreOptions) { o.Claim, o.Lanes = claim, 4 })
+			if claim == event.ClaimLanes {
+				require.NoError(t, one.Own(t.Context(), []event.OwnLane{{Lane: 0}, {Lane: 1}, {Lane: 2}, {Lane: 3}}))
 			}
 			lost, err := one.Acquire(t.Context(), nil)
 			require.NoError(t, err)
@@ -417,7 +416,7 @@ func TestStore_Acquire_retakes(t *testing.T) {
 			first := peerSessions(t, db, l)[0]
 			kill(t, db, first)
 			awaitRetaken(t, db, one, first)
-			_, err = one.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
+			_, err = one.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1})
 			require.NoError(t, err)
 
 			other, err := db.Conn(t.Context()) // a relay of another mode comes first
@@ -428,7 +427,7 @@ func TestStore_Acquire_retakes(t *testing.T) {
 			require.True(t, got)
 			kill(t, db, peerSessions(t, db, l)[0])
 			require.Eventually(t, func() bool { one.suspect(); return one.owner.Away() }, 10*time.Second, 10*time.Millisecond)
-			_, err = one.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
+			_, err = one.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1})
 			require.ErrorIs(t, err, errAway)
 			_, err = getLock(t.Context(), other, l.single(), 0)
 			require.NoError(t, err)

@@ -15,7 +15,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -24,7 +24,7 @@ import (
 
 // OpenLogTable describes a table to the relay's binlog reader. It is not for use by applications.
 // Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
-func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlstore.LogTable, err error) {
+func OpenLogTable(ctx context.Context, url string, table event.Table) (_ *sqlstore.LogTable, err error) {
 	c, err := parseURL(url)
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 		if ctx.Err() == nil {
 			err = nameLogin(setup(err, c), url)
 			if user := adviseGrant(err, []string{"SELECT"}, table.Name); user != "" {
-				relay.AsSetup(err).Fix += "\nto read the binlog, which holds the changes of every database: GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + user
+				event.AsSetup(err).Fix += "\nto read the binlog, which holds the changes of every database: GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + user
 			}
 		}
 	}()
@@ -41,7 +41,7 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 	if err != nil {
 		return nil, err
 	}
-	s.configure(c, relay.StoreOptions{Relay: "binlog"}, 30*time.Second)
+	s.configure(c, event.StoreOptions{Relay: "binlog"}, 30*time.Second)
 	if err := s.zone(ctx, c, table); err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 		},
 		Schema: l.catalog.schema, Name: l.catalog.name, Quoted: l.table, Types: map[string]string{},
 		Mapping: l.mapping, Warnings: l.mapping.IDWarnings(),
-		SnapshotOf: func(ctx context.Context, scope sqlstore.Scope, opened func() error, each func(*relay.Event) error) error {
+		SnapshotOf: func(ctx context.Context, scope sqlstore.Scope, opened func() error, each func(*event.Event) error) error {
 			return l.snapshot(ctx, snapshotConfig(c, s, scope.Limit), l.snapshotQuery(scope), opened, each)
 		},
 		Demoted: func(ctx context.Context) (bool, error) {
@@ -83,7 +83,7 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 			return true, nil
 		},
 	}
-	t.Snapshot = func(ctx context.Context, opened func() error, each func(*relay.Event) error) error {
+	t.Snapshot = func(ctx context.Context, opened func() error, each func(*event.Event) error) error {
 		return t.SnapshotOf(ctx, sqlstore.Scope{}, opened, each)
 	}
 	for _, column := range l.catalog.columns {
@@ -107,7 +107,7 @@ type logLayout struct {
 	mapping *mapping.Log
 }
 
-func newLogLayout(ctx context.Context, c *driver.Config, s server, table relay.Table) (*logLayout, error) {
+func newLogLayout(ctx context.Context, c *driver.Config, s server, table event.Table) (*logLayout, error) {
 	db, err := open(c)
 	if err != nil {
 		return nil, err
@@ -172,7 +172,7 @@ func snapshotConfig(c *driver.Config, s server, limit time.Duration) *driver.Con
 	return c
 }
 
-func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, query string, opened func() error, each func(*relay.Event) error) error {
+func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, query string, opened func() error, each func(*event.Event) error) error {
 	db, err := open(c)
 	if err != nil {
 		return err
@@ -204,7 +204,7 @@ func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, query string
 		if err := rows.Scan(dest...); err != nil {
 			return err
 		}
-		var e relay.Event
+		var e event.Event
 		if !l.mapping.Event(&e, values) {
 			continue
 		}

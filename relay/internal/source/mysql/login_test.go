@@ -15,7 +15,7 @@ import (
 	mock "github.com/go-mysql-org/go-mysql/server"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // tokenServer requests the password in clear text, as IAM logins do, and answers every query with its version.
@@ -122,7 +122,7 @@ func TestOldServerIsRefusedByVersion(t *testing.T) {
 		db, err := OpenDB(t.Context(), url+"tls_ca="+ca)
 		require.NoError(t, err, "the inbox works on older servers")
 		require.NoError(t, db.Close())
-		_, err = openWithDriver(t.Context(), relay.StoreOptions{URL: url + "tls_ca=" + ca})
+		_, err = openWithDriver(t.Context(), event.StoreOptions{URL: url + "tls_ca=" + ca})
 		require.ErrorContains(t, err, version+" is too old")
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"unicode"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
@@ -71,10 +71,10 @@ func (l *layout) sameEvent() string {
 }
 
 // The states in the JSON are numbers, so that no collation is asked whether two words are the same.
-var markStates = []relay.State{relay.StateNew, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead}
+var markStates = []event.State{event.StateNew, event.StateSending, event.StateSent, event.StateFailed, event.StateDead}
 
 // encode writes the outcomes as JSON, by hand: this is the hot path of the marks.
-func (l *layout) encode(outs []relay.Outcome) string {
+func (l *layout) encode(outs []event.Outcome) string {
 	b := make([]byte, 0, 64*len(outs)+2)
 	b = append(b, '[')
 	tagged := l.tag(was) != "NULL"
@@ -85,8 +85,8 @@ func (l *layout) encode(outs []relay.Outcome) string {
 		}
 		b = appendText(append(b, '['), string(o.Row)) // as a JSON number, MySQL wraps an id above 2^63 to a negative one
 		from := o.From
-		if from == relay.StateDead { // that a row is DEAD does not say that it was not given up since
-			from = relay.StateNew
+		if from == event.StateDead { // that a row is DEAD does not say that it was not given up since
+			from = event.StateNew
 		}
 		b = appendNumbers(b, int64(slices.Index(markStates, from)))
 		b = appendText(append(b, ','), o.Claim)
@@ -97,16 +97,16 @@ func (l *layout) encode(outs []relay.Outcome) string {
 		if o.RetryAfter > 0 { // never early
 			wait = o.RetryAfter.Microseconds() + l.roundUp(l.cols.NextRetryAt)
 		}
-		event := int64(crc32.ChecksumIEEE([]byte(o.EventID)))
+		eventID := int64(crc32.ChecksumIEEE([]byte(o.EventID)))
 		if tagged {
-			event, _ = strconv.ParseInt(cmp.Or(o.Tag, "-1"), 10, 64)
+			eventID, _ = strconv.ParseInt(cmp.Or(o.Tag, "-1"), 10, 64)
 		}
-		b = appendNumbers(b, int64(slices.Index(markStates, o.State)), attempt, wait, event)
+		b = appendNumbers(b, int64(slices.Index(markStates, o.State)), attempt, wait, eventID)
 		switch o.State {
-		case relay.StateSent:
+		case event.StateSent:
 			b = appendText(append(b, ",null,"...), o.Receipt.Topic)
 			b = appendNumbers(b, int64(o.Receipt.Partition), o.Receipt.Offset)
-		case relay.StateFailed, relay.StateDead:
+		case event.StateFailed, event.StateDead:
 			b = appendText(append(b, ','), l.cutError(o.LastError))
 		}
 		b = append(b, ']')
@@ -159,7 +159,7 @@ func (l *layout) markWhere() string {
 	}
 	next := was(l.cols.NextRetryAt)
 	switch {
-	case l.claim == relay.ClaimRows:
+	case l.claim == event.ClaimRows:
 		where = append(where, fmt.Sprintf("IF(LENGTH(d.claim) = 0, d.state = 2, %s = CAST(d.claim AS DATETIME(6)))", was(l.ClaimColumn())))
 	case l.cols.NextRetryAt != "":
 		// A row was due when it was read. One that says FAILED already, and was FAILED then, is told by

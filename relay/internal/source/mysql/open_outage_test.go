@@ -8,7 +8,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table"
 )
 
@@ -28,11 +28,11 @@ func (d lostAfterDenial) Read(ctx context.Context, query string, each func([][]b
 func TestOpen_LostConnectionIsNotReportedAsAMissingGrant(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, _ := v.newDatabase(t, "")
-		connect := func(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+		connect := func(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 			d, err := TableAccess(ctx, o)
 			return lostAfterDenial{d}, err
 		}
-		_, err := table.OpenPlain(t.Context(), connect, relay.StoreOptions{URL: dsn, Table: ownTable()})
+		_, err := table.OpenPlain(t.Context(), connect, event.StoreOptions{URL: dsn, Table: ownTable()})
 		require.ErrorIs(t, err, driver.ErrInvalidConn)
 		require.NotContains(t, err.Error(), "GRANT")
 	})

@@ -11,21 +11,21 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // refused opens and expects a set-up error that names a next step.
-func refused(t *testing.T, dsn string, table relay.Table, kind relay.SetupKind, says ...string) *relay.SetupError {
+func refused(t *testing.T, dsn string, table event.Table, kind event.SetupKind, says ...string) *event.SetupError {
 	t.Helper()
-	o := relay.StoreOptions{URL: dsn, Table: table, Claim: relay.ClaimRows}
+	o := event.StoreOptions{URL: dsn, Table: table, Claim: event.ClaimRows}
 	if table.Columns.Status == "" {
-		o.Claim = relay.ClaimSingle
+		o.Claim = event.ClaimSingle
 	}
 	s, err := openWithDriver(t.Context(), o)
 	if err == nil {
 		_ = s.Close()
 	}
-	e := relay.AsSetup(err)
+	e := event.AsSetup(err)
 	require.NotNil(t, e, "%v", err)
 	require.Equal(t, kind, e.Kind, "%v", err)
 	require.NotEmpty(t, e.Fix)
@@ -45,24 +45,24 @@ func TestOpen_server_faults(t *testing.T) {
 			change(u)
 			return u.String()
 		}
-		e := refused(t, with(func(u *url.URL) { u.Host = "127.0.0.1:1" }), ownTable(), relay.SetupUnreachable,
+		e := refused(t, with(func(u *url.URL) { u.Host = "127.0.0.1:1" }), ownTable(), event.SetupUnreachable,
 			"127.0.0.1:1", "is unreachable")
 		require.Error(t, e.Unwrap())
-		refused(t, with(func(u *url.URL) { u.Path = "/no_such_database" }), ownTable(), relay.SetupNotFound,
+		refused(t, with(func(u *url.URL) { u.Path = "/no_such_database" }), ownTable(), event.SetupNotFound,
 			`"no_such_database"`)
 		e = refused(t, with(func(u *url.URL) { u.User = url.UserPassword("root", secret) }), ownTable(),
-			relay.SetupPermission, `user "root"`)
+			event.SetupPermission, `user "root"`)
 		require.NotContains(t, e.Unwrap().Error(), secret)
 		refused(t, with(func(u *url.URL) { u.User = url.UserPassword("nobody_here", secret) }), ownTable(),
-			relay.SetupPermission, "nobody_here")
+			event.SetupPermission, "nobody_here")
 		// MySQL makes itself a certificate that nobody signed; MariaDB 10.11 speaks no TLS unless told to.
 		want := "certificate verification failed"
 		if v == mariadbServer {
 			want = "does not support TLS"
 		}
-		refused(t, with(func(u *url.URL) { u.RawQuery = "tls=true" }), ownTable(), relay.SetupUsage, want)
+		refused(t, with(func(u *url.URL) { u.RawQuery = "tls=true" }), ownTable(), event.SetupUsage, want)
 		for _, ok := range []string{"tls=preferred", "tls=false", ""} {
-			s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: with(func(u *url.URL) { u.RawQuery = ok }),
+			s, err := openWithDriver(t.Context(), event.StoreOptions{URL: with(func(u *url.URL) { u.RawQuery = ok }),
 				Table: ownTable()})
 			require.NoError(t, err, ok)
 			require.NoError(t, s.Close())
@@ -76,38 +76,38 @@ func TestOpen_table_faults(t *testing.T) {
 		dsn, db := v.newDatabase(t, "")
 		for _, c := range []struct {
 			name, ddl string
-			table     func(*relay.Table)
-			kind      relay.SetupKind
+			table     func(*event.Table)
+			kind      event.SetupKind
 			says      string
 		}{
-			{"missing table", "", func(t *relay.Table) { t.Name = "outbox" }, relay.SetupNotFound,
+			{"missing table", "", func(t *event.Table) { t.Name = "outbox" }, event.SetupNotFound,
 				"does not exist (the database has outbox_events"},
-			{"bad name", "", func(t *relay.Table) { t.Name = "a.b.c" }, relay.SetupUsage, "outbox.table"},
-			{"missing column", "", func(t *relay.Table) { t.Columns.Payload = "body|data" }, relay.SetupUsage,
+			{"bad name", "", func(t *event.Table) { t.Name = "a.b.c" }, event.SetupUsage, "outbox.table"},
+			{"missing column", "", func(t *event.Table) { t.Columns.Payload = "body|data" }, event.SetupUsage,
 				`no column "body" or "data" for payload`},
-			{"missing columns", "", func(t *relay.Table) { t.Columns.Topic, t.Columns.MessageKey = "dest", "k" }, relay.SetupUsage,
+			{"missing columns", "", func(t *event.Table) { t.Columns.Topic, t.Columns.MessageKey = "dest", "k" }, event.SetupUsage,
 				`no column "dest" for topic, "k" for message_key (it has`},
-			{"no payload", "", func(t *relay.Table) { t.Columns.Payload = "" }, relay.SetupUsage, "id and payload"},
-			{"uuid as id", "", func(t *relay.Table) { t.Columns.ID = "event_id" }, relay.SetupUsage,
+			{"no payload", "", func(t *event.Table) { t.Columns.Payload = "" }, event.SetupUsage, "id and payload"},
+			{"uuid as id", "", func(t *event.Table) { t.Columns.ID = "event_id" }, event.SetupUsage,
 				"does not reflect insertion order"},
 			{"id without an index", "CREATE TABLE x_noindex (id BIGINT, n BIGINT AUTO_INCREMENT PRIMARY KEY, payload TEXT)",
-				bare("x_noindex"), relay.SetupUsage, "no single-column unique index"},
+				bare("x_noindex"), event.SetupUsage, "no single-column unique index"},
 			{"time is text", "CREATE TABLE x_time (" + columns + ", status VARCHAR(9), retry_count INT, next_retry_at VARCHAR(30))",
-				small("x_time"), relay.SetupUsage, `"next_retry_at" is varchar(30)`},
+				small("x_time"), event.SetupUsage, `"next_retry_at" is varchar(30)`},
 			{"no time", "CREATE TABLE x_notime (" + columns + ", status VARCHAR(9), retry_count INT)",
-				func(t *relay.Table) { small("x_notime")(t); t.Columns.NextRetryAt = "" }, relay.SetupUsage, "no column for the next retry time"},
+				func(t *event.Table) { small("x_notime")(t); t.Columns.NextRetryAt = "" }, event.SetupUsage, "no column for the next retry time"},
 			{"enum", "CREATE TABLE x_enum (" + columns + ", status ENUM('NEW','SENT','FAILED','DEAD'), retry_count INT, next_retry_at DATETIME(6), updated_at DATETIME(6))",
-				small("x_enum"), relay.SetupUsage, `does not allow "SENDING"`},
+				small("x_enum"), event.SetupUsage, `does not allow "SENDING"`},
 			{"check", "CREATE TABLE x_check (" + columns + ", status VARCHAR(9) CHECK (status IN ('NEW','SENDING','SENT','FAILED')), retry_count INT, next_retry_at DATETIME(6), updated_at DATETIME(6))",
-				small("x_check"), relay.SetupUsage, `does not allow "DEAD"`},
+				small("x_check"), event.SetupUsage, `does not allow "DEAD"`},
 			{"too narrow", "CREATE TABLE x_narrow (" + columns + ", status VARCHAR(4), retry_count INT, next_retry_at DATETIME(6), updated_at DATETIME(6))",
-				small("x_narrow"), relay.SetupUsage, "varchar(4)"},
-			{"no status", "", func(t *relay.Table) { t.Columns.Status = "" }, relay.SetupUsage, "no status column"},
-			{"view", "CREATE VIEW x_view AS SELECT * FROM outbox_events", func(t *relay.Table) { t.Name = "x_view" },
-				relay.SetupUsage, "is a view"},
+				small("x_narrow"), event.SetupUsage, "varchar(4)"},
+			{"no status", "", func(t *event.Table) { t.Columns.Status = "" }, event.SetupUsage, "no status column"},
+			{"view", "CREATE VIEW x_view AS SELECT * FROM outbox_events", func(t *event.Table) { t.Name = "x_view" },
+				event.SetupUsage, "is a view"},
 			{"no transactions", "CREATE TABLE x_isam (" + columns + ") ENGINE = MyISAM", bare("x_isam"),
-				relay.SetupUsage, "non-transactional engine"},
-			{"no such zone", "", func(t *relay.Table) { t.Own, t.TimeZone = false, "Mars/Olympus" }, relay.SetupUsage,
+				event.SetupUsage, "non-transactional engine"},
+			{"no such zone", "", func(t *event.Table) { t.Own, t.TimeZone = false, "Mars/Olympus" }, event.SetupUsage,
 				"unknown time zone"},
 		} {
 			if c.ddl != "" {
@@ -124,16 +124,16 @@ func TestOpen_table_faults(t *testing.T) {
 }
 
 // bare maps a table of an id and a payload; small one with states too.
-func bare(name string) func(*relay.Table) {
-	return func(t *relay.Table) {
-		*t = relay.Table{Name: name, AfterSend: "delete", Columns: relay.Columns{ID: "id", Payload: "payload"}}
+func bare(name string) func(*event.Table) {
+	return func(t *event.Table) {
+		*t = event.Table{Name: name, AfterSend: "delete", Columns: event.Columns{ID: "id", Payload: "payload"}}
 	}
 }
 
-func small(name string) func(*relay.Table) {
-	return func(t *relay.Table) {
-		*t = relay.Table{Name: name, States: ownTable().States,
-			Columns: relay.Columns{ID: "id", EventID: "event_id", AggregateID: "aggregate_id",
+func small(name string) func(*event.Table) {
+	return func(t *event.Table) {
+		*t = event.Table{Name: name, States: ownTable().States,
+			Columns: event.Columns{ID: "id", EventID: "event_id", AggregateID: "aggregate_id",
 				Payload: "payload", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at", UpdatedAt: "updated_at?"}}
 	}
 }
@@ -147,9 +147,9 @@ func TestOpen_locked_table(t *testing.T) {
 		defer busy.Close()
 		_, err = busy.ExecContext(t.Context(), "LOCK TABLES outbox_events WRITE")
 		require.NoError(t, err)
-		_, err = openWithDriver(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable(), StatementTimeout: 3 * time.Second})
-		require.NotNil(t, relay.AsSetup(err), "%v", err)
-		require.Equal(t, relay.SetupUnreachable, relay.AsSetup(err).Kind)
+		_, err = openWithDriver(t.Context(), event.StoreOptions{URL: dsn, Table: ownTable(), StatementTimeout: 3 * time.Second})
+		require.NotNil(t, event.AsSetup(err), "%v", err)
+		require.Equal(t, event.SetupUnreachable, event.AsSetup(err).Kind)
 		require.ErrorContains(t, err, `table "outbox_events": query timed out after 3s, although the server is reachable; wait for the blocking ALTER TABLE or LOCK TABLES to finish`)
 	})
 }
@@ -160,7 +160,7 @@ func TestOpen_recognizes_the_servers_own_time_limit(t *testing.T) {
 		dsn, _ := v.newDatabase(t, "")
 		s := openStore(t, dsn, ownTable())
 		err := s.explainOpen(readable(t.Context(), s.db, "/*M! SET STATEMENT max_statement_time = 0.01 FOR */ SELECT /*+ MAX_EXECUTION_TIME(10) */ 1 FROM postrider_schema WHERE SLEEP(1) = 0"))
-		require.NotNil(t, relay.AsSetup(err), "%v", err)
+		require.NotNil(t, event.AsSetup(err), "%v", err)
 		require.ErrorContains(t, err, "although the server is reachable")
 	})
 }
@@ -177,21 +177,21 @@ func TestOpen_rights(t *testing.T) {
 		t.Cleanup(func() { _, _ = db.ExecContext(context.Background(), "DROP USER "+name+"@'%'") })
 		u.User = url.UserPassword(name, secret)
 
-		e := refused(t, u.String(), ownTable(), relay.SetupPermission, "was denied access to database")
+		e := refused(t, u.String(), ownTable(), event.SetupPermission, "was denied access to database")
 		require.NotContains(t, e.Unwrap().Error(), secret)
 		_, err = db.ExecContext(t.Context(), "GRANT SELECT (id) ON outbox_events TO "+name+"@'%'") // lets it into the database
 		require.NoError(t, err)
 		table := ownTable()
 		table.AfterSend = "delete"
 		for range 5 {
-			s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: u.String(), Table: table})
+			s, err := openWithDriver(t.Context(), event.StoreOptions{URL: u.String(), Table: table})
 			if err == nil {
 				require.NoError(t, s.Close())
 				return
 			}
-			e := relay.AsSetup(err)
+			e := event.AsSetup(err)
 			require.NotNil(t, e, "%v", err)
-			require.Equal(t, relay.SetupPermission, e.Kind, "%v", err)
+			require.Equal(t, event.SetupPermission, e.Kind, "%v", err)
 			require.True(t, strings.HasPrefix(e.Fix, "GRANT "), e.Fix)
 			_, err = db.ExecContext(t.Context(), strings.ReplaceAll(e.Fix, "\n", ";"))
 			require.NoError(t, err, e.Fix)
@@ -213,12 +213,12 @@ func TestOpen_read_only(t *testing.T) {
 		require.NoError(t, err)
 		defer db.Close()
 		err = (&tableDriver{db: db, options: s.options}).CheckServer(t.Context())
-		e := relay.AsSetup(err)
+		e := event.AsSetup(err)
 		require.NotNil(t, e, "%v", err)
 		require.ErrorContains(t, err, "read-only")
 		require.Contains(t, e.Fix, "primary")
 	})
-	e := relay.AsSetup(setup(&driver.MySQLError{Number: errReadOnlyServer,
+	e := event.AsSetup(setup(&driver.MySQLError{Number: errReadOnlyServer,
 		Message: "running with the --read-only option"}, driver.NewConfig()))
 	require.ErrorContains(t, e, "read-only")
 }
@@ -247,7 +247,7 @@ func TestOpen_sessions(t *testing.T) {
 
 func TestLockRefused(t *testing.T) {
 	t.Parallel()
-	e := relay.AsSetup(lockRefused(&driver.MySQLError{Number: 1105, Message: "Percona-XtraDB-Cluster prohibits use of GET_LOCK with pxc_strict_mode = ENFORCING"}))
+	e := event.AsSetup(lockRefused(&driver.MySQLError{Number: 1105, Message: "Percona-XtraDB-Cluster prohibits use of GET_LOCK with pxc_strict_mode = ENFORCING"}))
 	require.NotNil(t, e)
 	require.Contains(t, e.Fix, "pxc_strict_mode = MASTER")
 	other := &driver.MySQLError{Number: errAccessDenied}
@@ -281,8 +281,8 @@ func TestOpen_notices(t *testing.T) {
 retry_count INT, next_retry_at DATETIME(6), aggregate_id VARCHAR(9), KEY by_time (next_retry_at), KEY newest (status, aggregate_id DESC), KEY prefix (status, aggregate_id(3)),
 KEY due (status, next_retry_at, aggregate_id DESC))`)
 		require.NoError(t, err)
-		table := relay.Table{Name: "plain", States: ownTable().States,
-			Columns: relay.Columns{ID: "id", AggregateID: "aggregate_id", Payload: "payload",
+		table := event.Table{Name: "plain", States: ownTable().States,
+			Columns: event.Columns{ID: "id", AggregateID: "aggregate_id", Payload: "payload",
 				Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at", UpdatedAt: "updated_at?", SentAt: "sent_at?"}}
 		notices := strings.Join(openStore(t, dsn, table).Notices(), "\n")
 		require.Contains(t, notices, "no columns for updated_at, sent_at")
@@ -318,7 +318,7 @@ func TestOpen_SuggestedGrantLetsTheRelayMarkRows(t *testing.T) {
 			table := ownTable()
 			table.AfterSend = c.afterSend
 
-			grant := refused(t, u.String(), table, relay.SetupPermission, "UPDATE").Fix
+			grant := refused(t, u.String(), table, event.SetupPermission, "UPDATE").Fix
 			require.Equal(t, c.needsPadding, strings.Contains(grant, "padding"), grant)
 			if c.withheld {
 				grant = strings.Replace(grant, ", `padding`", "", 1)
@@ -327,8 +327,8 @@ func TestOpen_SuggestedGrantLetsTheRelayMarkRows(t *testing.T) {
 			require.NoError(t, err)
 			write(t, db, "a-1")
 			s := openStore(t, u.String(), table)
-			event := fetch(t, s, relay.Fetch{})[0]
-			lost, err := s.Settle(t.Context(), []relay.Outcome{{Row: event.Row, EventID: event.ID, From: relay.StateNew, State: relay.StateSent}})
+			e := fetch(t, s, event.Fetch{})[0]
+			lost, err := s.Settle(t.Context(), []event.Outcome{{Row: e.Row, EventID: e.ID, From: event.StateNew, State: event.StateSent}})
 			require.NoError(t, err, "%+v", c)
 			require.Empty(t, lost)
 			require.Equal(t, c.withheld, strings.Contains(strings.Join(s.Notices(), "\n"), "GRANT UPDATE (`padding`)"))

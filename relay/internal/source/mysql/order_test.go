@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -26,7 +26,7 @@ SELECT UUID(), 'order', CONCAT('s', a.i), 't', UTC_TIMESTAMP(6) + INTERVAL 1 DAY
 }
 
 // fetchSome reads until a Fetch has events, or says that there are none.
-func fetchSome(t *testing.T, s *testStore, f relay.Fetch) relay.Fetched {
+func fetchSome(t *testing.T, s *testStore, f event.Fetch) event.Fetched {
 	t.Helper()
 	for {
 		got, err := s.Fetch(t.Context(), f)
@@ -45,7 +45,7 @@ func TestFetch_KeepsKeyOrderBesideManyScheduledRows(t *testing.T) {
 				_, err := db.ExecContext(t.Context(), openStore(t, dsn, ownTable()).store.SQL().ScheduleIndex)
 				require.NoError(t, err)
 			}
-			s, f := openStore(t, dsn, ownTable()), relay.Fetch{Limit: 10}
+			s, f := openStore(t, dsn, ownTable()), event.Fetch{Limit: 10}
 			stopClock(s)
 			writeScheduled(t, db, 10)
 			late := lateEvent(t, db, "k-1", "k")
@@ -79,7 +79,7 @@ func TestFetch_SkipsScheduledRowsAmongPrunedOnes(t *testing.T) {
 		_, err = late.ExecContext(t.Context(), `INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type, next_retry_at)
 			VALUES (9000, 'k-1', 'order', 'k', 't', NULL), (18000, 'k-2', 'order', 'k', 't', UTC_TIMESTAMP(6))`)
 		require.NoError(t, err)
-		s, f := openStore(t, dsn, ownTable()), relay.Fetch{Limit: 10}
+		s, f := openStore(t, dsn, ownTable()), event.Fetch{Limit: 10}
 		stopClock(s)
 		require.Empty(t, fetchSome(t, s, f).Events)
 
@@ -94,7 +94,7 @@ func TestFetch_SkipsScheduledRowsAmongPrunedOnes(t *testing.T) {
 func TestFetch_ReportsARowThatCommittedLateAndFailedUnseen(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, db := v.newDatabase(t, "")
-		s, f := openStore(t, dsn, ownTable()), relay.Fetch{Limit: 10}
+		s, f := openStore(t, dsn, ownTable()), event.Fetch{Limit: 10}
 		late := lateEvent(t, db, "k-1", "k")
 		_, err := db.ExecContext(t.Context(), "INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type) VALUES (90000, 'new', 'o', 'other', 't')")
 		require.NoError(t, err)
@@ -103,7 +103,7 @@ func TestFetch_ReportsARowThatCommittedLateAndFailedUnseen(t *testing.T) {
 		_, err = db.ExecContext(t.Context(), "UPDATE outbox_events SET status = 'DEAD' WHERE event_id = 'k-1'")
 		require.NoError(t, err)
 		write(t, db, "k-2")
-		require.Equal(t, []relay.Doubt{{Row: "1", Key: "k", State: relay.StateDead}}, fetchSome(t, s, f).Doubts)
+		require.Equal(t, []event.Doubt{{Row: "1", Key: "k", State: event.StateDead}}, fetchSome(t, s, f).Doubts)
 	})
 }
 
@@ -112,7 +112,7 @@ func TestFetch_FailsOnceIfAnotherServerAnswersWhileRowsAreInFlight(t *testing.T)
 		dsn, db := v.newDatabase(t, "")
 		s := openStore(t, dsn, ownTable())
 		write(t, db, "k-1", "k-2")
-		f := relay.Fetch{Limit: 10, Busy: []relay.RowID{fetch(t, s, relay.Fetch{Limit: 1})[0].Row}}
+		f := event.Fetch{Limit: 10, Busy: []event.RowID{fetch(t, s, event.Fetch{Limit: 1})[0].Row}}
 		s.moves.Observe(1 << 40)
 		require.NoError(t, s.moves.Check(false)) // As if the first row had come from that server.
 		_, err := s.Fetch(t.Context(), f)
@@ -130,46 +130,46 @@ func TestFetch_SkipsNothingThatCanBeSent(t *testing.T) {
 		s := openStore(t, dsn, ownTable(), inLanes)
 		s.Limits = scan.Limits{Backlog: 2, SurveyRows: 8, SpanRows: 1, Spans: 4}
 		now := stopClock(s)
-		type event struct {
+		type ev struct {
 			id, key string
 			tx      *sql.Tx // nil once it has committed
 			later   bool
 		}
-		var unsent []*event
-		var blocked []relay.Blocked
-		var owned []relay.OwnLane
-		sendable := func(e *event) bool {
-			return e.tx == nil && !e.later && !slices.ContainsFunc(blocked, func(b relay.Blocked) bool { return b.Key == e.key }) &&
-				slices.Contains(owned, relay.OwnLane{Lane: relay.LaneOf(e.key, testLanes)})
+		var unsent []*ev
+		var blocked []event.Blocked
+		var owned []event.OwnLane
+		sendable := func(e *ev) bool {
+			return e.tx == nil && !e.later && !slices.ContainsFunc(blocked, func(b event.Blocked) bool { return b.Key == e.key }) &&
+				slices.Contains(owned, event.OwnLane{Lane: event.LaneOf(e.key, testLanes)})
 		}
 		for step := range tier.Pick(400, 5_000) {
-			key, open := fmt.Sprint("k", random.IntN(4)), slices.DeleteFunc(slices.Clone(unsent), func(e *event) bool { return e.tx == nil })
+			key, open := fmt.Sprint("k", random.IntN(4)), slices.DeleteFunc(slices.Clone(unsent), func(e *ev) bool { return e.tx == nil })
 			switch n := random.IntN(40); {
 			case step == 0, n == 0:
 				owned = nil
 				for lane := range int32(testLanes) {
 					if lane == 0 || random.IntN(3) > 0 {
-						owned = append(owned, relay.OwnLane{Lane: lane})
+						owned = append(owned, event.OwnLane{Lane: lane})
 					}
 				}
 				require.NoError(t, s.Own(t.Context(), owned))
 			case n < 3:
-				if others := slices.DeleteFunc(slices.Clone(blocked), func(b relay.Blocked) bool { return b.Key == key }); len(others) < len(blocked) {
+				if others := slices.DeleteFunc(slices.Clone(blocked), func(b event.Blocked) bool { return b.Key == key }); len(others) < len(blocked) {
 					blocked = others
 				} else {
-					blocked = append(others, relay.Blocked{Key: key, Head: "0"})
+					blocked = append(others, event.Blocked{Key: key, Head: "0"})
 				}
 			case n < 6 && len(open) > 0:
 				e := open[random.IntN(len(open))]
 				if n == 3 {
 					require.NoError(t, e.tx.Rollback())
-					unsent = slices.DeleteFunc(unsent, func(other *event) bool { return other == e })
+					unsent = slices.DeleteFunc(unsent, func(other *ev) bool { return other == e })
 				} else {
 					require.NoError(t, e.tx.Commit())
 				}
 				e.tx = nil
 			case n < 26:
-				e := &event{id: fmt.Sprint("e", step), key: key, later: n > 18}
+				e := &ev{id: fmt.Sprint("e", step), key: key, later: n > 18}
 				if e.tx = lateEvent(t, db, e.id, e.key); e.later {
 					_, err := e.tx.ExecContext(t.Context(), "UPDATE outbox_events SET next_retry_at = UTC_TIMESTAMP(6) + INTERVAL 1 DAY WHERE event_id = ?", e.id)
 					require.NoError(t, err)
@@ -182,17 +182,17 @@ func TestFetch_SkipsNothingThatCanBeSent(t *testing.T) {
 			default:
 				*now = now.Add(time.Second)
 				want, limit := []string{}, 1+random.IntN(5)
-				unsent = slices.DeleteFunc(unsent, func(e *event) bool {
+				unsent = slices.DeleteFunc(unsent, func(e *ev) bool {
 					if len(want) == limit || !sendable(e) {
 						return false
 					}
 					want = append(want, e.id)
 					return true
 				})
-				got := fetchSome(t, s, relay.Fetch{Limit: limit, Blocked: blocked}).Events
+				got := fetchSome(t, s, event.Fetch{Limit: limit, Blocked: blocked}).Events
 				require.Equal(t, want, ids(got), "step %d", step)
 				for _, e := range got {
-					settle(t, s, outcome(e, relay.StateSent))
+					settle(t, s, outcome(e, event.StateSent))
 				}
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
@@ -36,27 +36,27 @@ func (o originServer) Origin(ctx context.Context) (origin position.Origin, err e
 	if o.s.options.Table.AfterSend == "delete" || l.cols.ID == "" { // see tableAccess for the latter
 		return origin, nil // even the oldest row is recent, so a replica may lack it and reuse its id
 	}
-	var event sql.NullString
-	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s, %[2]s FROM %[3]s ORDER BY %[1]s LIMIT 1", col(l.cols.ID), l.storedEventID(), l.table)).Scan(&origin.Row, &event)
+	var eventID sql.NullString
+	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s, %[2]s FROM %[3]s ORDER BY %[1]s LIMIT 1", col(l.cols.ID), l.storedEventID(), l.table)).Scan(&origin.Row, &eventID)
 	if errors.Is(err, sql.ErrNoRows) {
 		return origin, nil
 	}
-	origin.Event = relay.HashEvent(event.String)
+	origin.Event = event.HashEvent(eventID.String)
 	return origin, err
 }
 
 func (o originServer) Contradicts(ctx context.Context, other position.Origin) (bool, error) {
 	l := o.s.layout()
-	n, err := l.ids.Number(relay.RowID(other.Row))
+	n, err := l.ids.Number(event.RowID(other.Row))
 	if err != nil {
 		return false, nil // no row is named, or none that this table can have
 	}
-	var event sql.NullString
-	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s = %s", l.storedEventID(), l.table, col(l.cols.ID), l.ids.Literal(n))).Scan(&event)
+	var eventID sql.NullString
+	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s = %s", l.storedEventID(), l.table, col(l.cols.ID), l.ids.Literal(n))).Scan(&eventID)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}
-	return err == nil && relay.HashEvent(event.String) != other.Event, err
+	return err == nil && event.HashEvent(eventID.String) != other.Event, err
 }
 
 func (o originServer) Shared(ctx context.Context) (bool, error) {

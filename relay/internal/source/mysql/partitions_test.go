@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // EXPLAIN lists every partition for a join, whose pruning happens row by row, so this test counts handler reads.
@@ -21,19 +21,19 @@ func TestPartitions_ReadsAndMarksSkipClosedPartitions(t *testing.T) {
 		}
 		alter("DROP KEY outbox_events_event_id_key PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (100000000000))")
 		for n := 1; n <= closed; n++ {
-			f.fill(t, 1000, relay.StateSent, "")
+			f.fill(t, 1000, event.StateSent, "")
 			alter("ADD PARTITION (PARTITION p%d VALUES LESS THAN (%d00000000000))", n, n+1)
 			alter("AUTO_INCREMENT = %d00000000001", n)
 		}
-		f.fill(t, pending, relay.StateNew, "")
+		f.fill(t, pending, event.StateNew, "")
 		s := f.probe
 		s.db.SetMaxOpenConns(1)
-		fetch(t, s, relay.Fetch{Limit: 1}) // so that the scan knows the size of events
+		fetch(t, s, event.Fetch{Limit: 1}) // so that the scan knows the size of events
 
-		var outs []relay.Outcome
+		var outs []event.Outcome
 		read := work(t, s, func() {
-			for _, e := range fetch(t, s, relay.Fetch{Limit: 1000, MaxBytes: 8 << 20}) {
-				outs = append(outs, outcome(e, relay.StateSent))
+			for _, e := range fetch(t, s, event.Fetch{Limit: 1000, MaxBytes: 8 << 20}) {
+				outs = append(outs, outcome(e, event.StateSent))
 			}
 		})
 		require.Len(t, outs, pending)

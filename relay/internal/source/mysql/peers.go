@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // maxPeers is how many relays may share a table: each has a lock with a number.
@@ -18,17 +18,17 @@ const maxPeers = 64
 // All of them are looked at and taken under another lock, the guard, so that looking and taking are one step.
 type tableLock struct {
 	base  string
-	claim relay.ClaimMode
+	claim event.ClaimMode
 	group string // claim: lanes
 
-	unlike string // see relay.StoreOptions
+	unlike string // see event.StoreOptions
 }
 
 func (s *tableDriver) tableLock() tableLock {
 	c := &s.layout().catalog
 	sum := sha256.Sum256([]byte(strings.ToLower(c.schema) + "\x00" + strings.ToLower(c.name)))
 	l := tableLock{base: fmt.Sprintf("postrider-%x", sum[:12]), claim: s.options.Claim, unlike: s.options.Unlike()}
-	if l.claim == relay.ClaimLanes {
+	if l.claim == event.ClaimLanes {
 		sum := sha256.Sum256([]byte(s.options.Peers()))
 		l.group = fmt.Sprintf("%x", sum[:4])
 	}
@@ -44,7 +44,7 @@ func (l *tableLock) numbered(kind string, i int) string {
 
 // user is a session that holds one of the locks.
 type user struct {
-	mode    relay.ClaimMode
+	mode    event.ClaimMode
 	session int64
 	peer    bool // may work beside this relay
 }
@@ -68,18 +68,18 @@ func (l *tableLock) users(ctx context.Context, conn *sql.Conn) (users []user, fr
 	if err != nil {
 		return nil, 0, fmt.Errorf("list the table's lock holders: %w", err)
 	}
-	note := func(mode relay.ClaimMode, at sql.NullInt64, peer bool) {
+	note := func(mode event.ClaimMode, at sql.NullInt64, peer bool) {
 		if at.Valid {
 			users = append(users, user{mode: mode, session: at.Int64, peer: peer})
 		}
 	}
-	note(relay.ClaimSingle, held[0], false)
+	note(event.ClaimSingle, held[0], false)
 	free = maxPeers
 	for i := maxPeers - 1; i >= 0; i-- {
 		rows, lanes, group := held[3*i+1], held[3*i+2], held[3*i+3]
-		note(relay.ClaimRows, rows, l.claim == relay.ClaimRows)
-		note(relay.ClaimLanes, lanes, l.claim == relay.ClaimLanes && group == lanes)
-		if l.claim == relay.ClaimRows && !rows.Valid || l.claim == relay.ClaimLanes && !lanes.Valid {
+		note(event.ClaimRows, rows, l.claim == event.ClaimRows)
+		note(event.ClaimLanes, lanes, l.claim == event.ClaimLanes && group == lanes)
+		if l.claim == event.ClaimRows && !rows.Valid || l.claim == event.ClaimLanes && !lanes.Valid {
 			free = i
 		}
 	}
@@ -112,14 +112,14 @@ func (l *tableLock) guarded(ctx context.Context, conn *sql.Conn) (held *heldLock
 			return nil, &users[i], nil
 		}
 	}
-	if free == maxPeers && l.claim != relay.ClaimSingle {
+	if free == maxPeers && l.claim != event.ClaimSingle {
 		return nil, &users[0], nil
 	}
 	names := []string{l.single()}
 	switch l.claim {
-	case relay.ClaimRows:
+	case event.ClaimRows:
 		names[0] = l.numbered("rows", free)
-	case relay.ClaimLanes:
+	case event.ClaimLanes:
 		names = []string{l.numbered("lanes", free), l.numbered("group-"+l.group, free)}
 	}
 	for i, name := range names {
@@ -172,7 +172,7 @@ WHERE processlist_id = ? AND attr_name = 'program_name'`, u.session).Scan(&name)
 	switch {
 	case u.peer:
 		who += fmt.Sprintf(", one of %d relays (the maximum)", maxPeers)
-	case u.mode == l.claim && l.claim == relay.ClaimLanes:
+	case u.mode == l.claim && l.claim == event.ClaimLanes:
 		who += ", " + l.unlike
 	}
 	return who

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -45,7 +45,7 @@ func counters(t *testing.T, s *testStore) (e effort) {
 }
 
 // fill adds n rows of one state, many at once.
-func (f *testTable) fill(t *testing.T, n int, in relay.State, change string) {
+func (f *testTable) fill(t *testing.T, n int, in event.State, change string) {
 	t.Helper()
 	l := f.l
 	names := fmt.Sprintf("%s, %s, %s, %s, %s, %s", col(l.cols.EventID), col(l.cols.AggregateID),
@@ -76,7 +76,7 @@ func TestCase_C17_reads_stay_cheap(t *testing.T) {
 	}
 	onBoth(t, func(t *testing.T, v flavour) {
 		for _, k := range kinds(v) {
-			for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows} {
+			for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimRows} {
 				if k.name != "own" && k.name != "article-mysql" {
 					continue
 				}
@@ -85,28 +85,28 @@ func TestCase_C17_reads_stay_cheap(t *testing.T) {
 					f := p.make(t)
 					f.t = t
 					f.db.SetMaxOpenConns(1)
-					st, err := f.Open(t.Context(), relay.StoreOptions{Claim: claim})
+					st, err := f.Open(t.Context(), event.StoreOptions{Claim: claim})
 					require.NoError(t, err)
 					s := st.(*testStore)
 					s.db.SetMaxOpenConns(1)
 					stopClock(s)
 
-					f.fill(t, sent, relay.StateSent, "")
-					f.fill(t, 1000, relay.StateDead, "")
-					f.fill(t, 100, relay.StateNew, "")
-					var evs []*relay.Event
-					cost := work(t, s, func() { evs = fetch(t, s, relay.Fetch{Limit: 1000, MaxBytes: 8 << 20}) })
+					f.fill(t, sent, event.StateSent, "")
+					f.fill(t, 1000, event.StateDead, "")
+					f.fill(t, 100, event.StateNew, "")
+					var evs []*event.Event
+					cost := work(t, s, func() { evs = fetch(t, s, event.Fetch{Limit: 1000, MaxBytes: 8 << 20}) })
 					require.Len(t, evs, 100)
 					t.Logf("100 new rows behind %d sent ones: %+v", sent, cost)
 					require.Less(t, cost.reads, 2500, "the dead rows are listed once, and counted in the index")
 
-					f.fill(t, backlog, relay.StateNew, "")
-					var busy []relay.RowID
+					f.fill(t, backlog, event.StateNew, "")
+					var busy []event.RowID
 					for _, e := range evs {
 						busy = append(busy, e.Row)
 					}
 					for range 3 {
-						f := relay.Fetch{Limit: 1000, MaxBytes: 8 << 20, Busy: busy}
+						f := event.Fetch{Limit: 1000, MaxBytes: 8 << 20, Busy: busy}
 						cost = work(t, s, func() { evs = fetch(t, s, f) })
 						require.Len(t, evs, 1000)
 						t.Logf("1000 of %d new rows, %d busy: %+v", backlog, len(busy), cost)
@@ -116,9 +116,9 @@ func TestCase_C17_reads_stay_cheap(t *testing.T) {
 							busy = append(busy, e.Row)
 						}
 					}
-					var outs []relay.Outcome
+					var outs []event.Outcome
 					for _, e := range evs {
-						outs = append(outs, outcome(e, relay.StateSent))
+						outs = append(outs, outcome(e, event.StateSent))
 					}
 					cost = work(t, s, func() { settle(t, s, outs...) })
 					t.Logf("1000 marks: %+v", cost)
@@ -157,20 +157,20 @@ func TestPromise_P3_behind_a_blocked_backlog(t *testing.T) {
 		earliest := lateEvent(t, db, "earliest", "early")
 		writeHot(t, db, 25_000)
 		one, other := openStore(t, dsn, ownTable()), openStore(t, dsn, ownTable(), inLanes)
-		var lanes []relay.OwnLane
+		var lanes []event.OwnLane
 		for lane := range int32(testLanes) {
-			if lane != relay.LaneOf("hot", testLanes) {
-				lanes = append(lanes, relay.OwnLane{Lane: lane})
+			if lane != event.LaneOf("hot", testLanes) {
+				lanes = append(lanes, event.OwnLane{Lane: lane})
 			}
 		}
 		require.NoError(t, other.Own(t.Context(), lanes))
-		blocked := []relay.Blocked{{Key: "hot", Head: fetch(t, one, relay.Fetch{Limit: 1})[0].Row}}
+		blocked := []event.Blocked{{Key: "hot", Head: fetch(t, one, event.Fetch{Limit: 1})[0].Row}}
 		*stopClock(one) = time.Now().Add(time.Hour) // Its survey has paused since the last read.
 		stopClock(other)
 		read := func(want ...string) {
 			t.Helper()
-			for s, f := range map[*testStore]relay.Fetch{one: {Blocked: blocked}, other: {}} {
-				var got []*relay.Event
+			for s, f := range map[*testStore]event.Fetch{one: {Blocked: blocked}, other: {}} {
+				var got []*event.Event
 				for len(got) == 0 { // it may say that there is more
 					got = fetch(t, s, f)
 				}
@@ -185,12 +185,12 @@ func TestPromise_P3_behind_a_blocked_backlog(t *testing.T) {
 		read("k-1", "cold-1", "k-2")
 		for _, s := range []*testStore{one, other} {
 			s.db.SetMaxOpenConns(1)
-			cost := work(t, s, func() { fetch(t, s, relay.Fetch{Blocked: blocked}) })
+			cost := work(t, s, func() { fetch(t, s, event.Fetch{Blocked: blocked}) })
 			require.Less(t, cost.reads, 2_000, "the backlog is stepped over")
 		}
 		require.NoError(t, earliest.Commit())
 		read("earliest", "k-1", "cold-1", "k-2")
-		require.Len(t, fetch(t, one, relay.Fetch{Reopened: blocked, Limit: 200}), 200)
+		require.Len(t, fetch(t, one, event.Fetch{Reopened: blocked, Limit: 200}), 200)
 	})
 }
 
@@ -201,11 +201,11 @@ func TestPromise_P6_steps_over_a_blocked_backlog(t *testing.T) {
 		s := openStore(t, dsn, ownTable())
 		writeHot(t, db, 25_000)
 		write(t, db, "cold-1")
-		f := relay.Fetch{Limit: 100, Blocked: []relay.Blocked{{Key: "hot", Head: "1"}}}
+		f := event.Fetch{Limit: 100, Blocked: []event.Blocked{{Key: "hot", Head: "1"}}}
 		s.db.SetMaxOpenConns(1)
 		slowClock(s)
 		for _, want := range [][]string{nil, nil, nil, {"cold-1"}} {
-			var got []*relay.Event
+			var got []*event.Event
 			cost := work(t, s, func() { got = fetch(t, s, f) })
 			require.ElementsMatch(t, want, ids(got))
 			require.Less(t, cost.reads, 25_000+10_000, "one step of the survey, or the read and a search for an anchor")
@@ -222,7 +222,7 @@ func TestPromise_P3_between_two_steps(t *testing.T) {
 		writeHot(t, db, 15_000)
 		k := lateEvent(t, db, "k-1", "k")
 		writeHot(t, db, 5_000)
-		f := relay.Fetch{Limit: 100, Blocked: []relay.Blocked{{Key: "hot", Head: "1"}}}
+		f := event.Fetch{Limit: 100, Blocked: []event.Blocked{{Key: "hot", Head: "1"}}}
 		slowClock(s)
 		for range 2 {
 			require.Empty(t, fetch(t, s, f))
@@ -254,7 +254,7 @@ func TestFetch_LooksOnceAtWhatDiedLongAgo(t *testing.T) {
 		_, err = db.ExecContext(t.Context(), "INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type) VALUES (90000, 'new', 'o', 'k', 't')")
 		require.NoError(t, err)
 		for _, want := range []int{1, 0} {
-			got, err := s.Fetch(t.Context(), relay.Fetch{Limit: 10})
+			got, err := s.Fetch(t.Context(), event.Fetch{Limit: 10})
 			require.NoError(t, err)
 			require.Len(t, got.Doubts, want)
 		}

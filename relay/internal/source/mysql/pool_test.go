@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
@@ -15,7 +15,7 @@ func TestSharedPool_AnOutboxNeverWorksInAnotherOnesDatabase(t *testing.T) {
 		var stores []*testStore
 		for range 2 {
 			dsn, _ := v.newDatabase(t, "")
-			s, err := openWithDriver(ctx, relay.StoreOptions{URL: dsn, Table: ownTable()})
+			s, err := openWithDriver(ctx, event.StoreOptions{URL: dsn, Table: ownTable()})
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = s.Close() })
 			stores = append(stores, s)

@@ -9,8 +9,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table"
 )
@@ -24,7 +23,7 @@ var rejections = []uint16{
 }
 
 // markTx is inTx for marks. A rejection is not retried and casts no doubt on the connections.
-func (s *tableDriver) markTx(ctx context.Context, outs []relay.Outcome, f func(*sql.Tx) error) error {
+func (s *tableDriver) markTx(ctx context.Context, outs []event.Outcome, f func(*sql.Tx) error) error {
 	return s.inTx(ctx, func(tx *sql.Tx) error {
 		err := f(tx)
 		code := number(err)
@@ -40,7 +39,7 @@ func (s *tableDriver) markTx(ctx context.Context, outs []relay.Outcome, f func(*
 		case !slices.Contains(rejections, code) && !signaled(err):
 			return err
 		}
-		return &markerr.RejectedError{Err: err, Denied: number(err) == errNoTableRight || number(err) == errNoColumnRight}
+		return &event.RejectedError{Err: err, Denied: number(err) == errNoTableRight || number(err) == errNoColumnRight}
 	})
 }
 
@@ -51,7 +50,7 @@ func signaled(err error) bool {
 }
 
 // lockedRows turns a lock wait timeout into a rejection. It names no rows if the lock is one that a trigger needs.
-func (l *layout) lockedRows(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, timeout error) error {
+func (l *layout) lockedRows(ctx context.Context, tx *sql.Tx, outs []event.Outcome, timeout error) error {
 	query := l.selectIDs(table.RowsOf(outs))
 	free, err := backend.Values[string](ctx, tx, query+" FOR UPDATE SKIP LOCKED")
 	if err != nil {
@@ -62,7 +61,7 @@ func (l *layout) lockedRows(ctx context.Context, tx *sql.Tx, outs []relay.Outcom
 		return timeout
 	}
 	slices.Sort(free)
-	return &markerr.RejectedError{Err: markerr.ErrLocked, Rows: slices.DeleteFunc(all, func(row string) bool {
+	return &event.RejectedError{Err: event.ErrLocked, Rows: slices.DeleteFunc(all, func(row string) bool {
 		_, found := slices.BinarySearch(free, row)
 		return found
 	})}
@@ -72,7 +71,7 @@ func (l *layout) lockedRows(ctx context.Context, tx *sql.Tx, outs []relay.Outcom
 // MySQL hides triggers from users without the TRIGGER privilege. A trigger cannot silently undo a DELETE.
 func (m *marking) verify(ctx context.Context, tx *sql.Tx) error {
 	l := m.layout
-	sent := m.outs[0].State == relay.StateSent
+	sent := m.outs[0].State == event.StateSent
 	if l.cols.Status == "" || sent && l.delete {
 		return nil
 	}
@@ -97,5 +96,5 @@ func (m *marking) verify(ctx context.Context, tx *sql.Tx) error {
 	if err != nil || len(restored) == 0 {
 		return err
 	}
-	return &markerr.RejectedError{Err: markerr.ErrNoEffect, Rows: restored}
+	return &event.RejectedError{Err: event.ErrNoEffect, Rows: restored}
 }

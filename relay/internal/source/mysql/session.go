@@ -13,7 +13,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
 )
@@ -121,7 +121,7 @@ func (s *server) noteCluster(ctx context.Context, db *sql.DB) {
 const demoted = "(FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only)"
 
 // errDemoted is why an answer is not used. It is worth waiting, since a switch-over may be under way.
-var errDemoted = &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "server", Reason: "is read-only (read_only or innodb_read_only), so it is not the primary",
+var errDemoted = &event.SetupError{Kind: event.SetupUnreachable, Thing: "server", Reason: "is read-only (read_only or innodb_read_only), so it is not the primary",
 	Fix: "point database.url at the primary for both reads and writes"}
 
 // onPrimary returns errDemoted where the server takes no writes.
@@ -146,7 +146,7 @@ func askPrimaryID(ctx context.Context, q scan.DB) (id int64, err error) {
 const quietFor = 5 * time.Second
 
 // configure prepares the sessions of the relay's pool.
-func (s *server) configure(c *driver.Config, o relay.StoreOptions, timeout time.Duration) {
+func (s *server) configure(c *driver.Config, o event.StoreOptions, timeout time.Duration) {
 	c.InterpolateParams = true // one round trip a statement, and results as text
 	c.ClientFoundRows = true   // a mark that changes nothing counts as found
 	c.ParseTime = false        // the driver must not put times into a zone of its own
@@ -186,7 +186,7 @@ func attribute(s string) string {
 
 // zone sets the sessions' time zone to that of the table's naive columns. Servers often lack the table
 // of zone names; a zone that keeps one offset all year is set as that.
-func (s *server) zone(ctx context.Context, c *driver.Config, t relay.Table) error {
+func (s *server) zone(ctx context.Context, c *driver.Config, t event.Table) error {
 	name := t.TimeZone
 	utc := strings.EqualFold(name, "UTC") || strings.EqualFold(name, "Etc/UTC")
 	if t.Own && name != "" && !utc {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -19,7 +19,7 @@ import (
 // The outcomes go as one JSON parameter that the server reads as a table and joins by primary key.
 // Measured against row constructors, unions and many statements, it is as fast as the fastest on both
 // servers.
-func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+func (s *tableDriver) Settle(ctx context.Context, outs []event.Outcome) ([]event.RowID, error) {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
 	marks, err := s.marks(outs)
@@ -42,7 +42,7 @@ func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) ([]relay
 		}
 		return nil
 	})
-	var lost []relay.RowID
+	var lost []event.RowID
 	if err == errPartly { //nolint:errorlint // nothing wraps it
 		lost, err = s.settlePartly(ctx, outs, marks)
 	}
@@ -56,11 +56,11 @@ func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) ([]relay
 var errPartly = fmt.Errorf("some rows changed after they were read")
 
 // settlePartly finds out which rows still are as read, under locks, and marks those.
-func (s *tableDriver) settlePartly(ctx context.Context, outs []relay.Outcome, marks []marking) (lost []relay.RowID, err error) {
+func (s *tableDriver) settlePartly(ctx context.Context, outs []event.Outcome, marks []marking) (lost []event.RowID, err error) {
 	err = s.markTx(ctx, outs, func(tx *sql.Tx) error {
 		lost = nil
 		for _, m := range marks {
-			if m.layout.claim == relay.ClaimLanes && m.outs[0].State == relay.StateSent {
+			if m.layout.claim == event.ClaimLanes && m.outs[0].State == event.StateSent {
 				where := m.layout.was.Unsettled
 				m.judged = where != m.where
 				m.where, m.sql = where, m.layout.sentSQL(where)
@@ -69,8 +69,8 @@ func (s *tableDriver) settlePartly(ctx context.Context, outs []relay.Outcome, ma
 			if err != nil {
 				return err
 			}
-			var missed []relay.Outcome
-			m.outs = slices.DeleteFunc(slices.Clone(m.outs), func(o relay.Outcome) bool {
+			var missed []event.Outcome
+			m.outs = slices.DeleteFunc(slices.Clone(m.outs), func(o event.Outcome) bool {
 				_, ok := hit[o.Row]
 				if !ok {
 					missed = append(missed, o)
@@ -98,7 +98,7 @@ type marking struct {
 	layout *layout
 	sql    string
 	where  string
-	outs   []relay.Outcome
+	outs   []event.Outcome
 	judged bool // rows may have failed since they were read
 }
 
@@ -109,7 +109,7 @@ func (m *marking) run(ctx context.Context, tx *sql.Tx) (int64, error) {
 	}
 	text := m.layout.encode(m.outs)
 	n, err := backend.Matched(tx.ExecContext(ctx, m.sql, text))
-	if err == nil && n < int64(len(m.outs)) && m.outs[0].State == relay.StateSent && m.layout.notes() {
+	if err == nil && n < int64(len(m.outs)) && m.outs[0].State == event.StateSent && m.layout.notes() {
 		var scheduled int64
 		scheduled, err = backend.Matched(tx.ExecContext(ctx, m.layout.scheduledSQL(m.where), text))
 		n += scheduled
@@ -131,9 +131,9 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 	if !ok || l.delete {
 		return nil
 	}
-	var failed []relay.RowID
+	var failed []event.RowID
 	for i := range m.outs {
-		if o := &m.outs[i]; o.State == relay.StateSent && (m.judged || o.From == relay.StateFailed || o.Claim != "") {
+		if o := &m.outs[i]; o.State == event.StateSent && (m.judged || o.From == event.StateFailed || o.Claim != "") {
 			failed = append(failed, o.Row)
 		}
 	}
@@ -154,14 +154,14 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 }
 
 // hit locks the rows and names those that are as read. (MySQL does not lock through a JSON table.)
-func (m *marking) hit(ctx context.Context, tx *sql.Tx) (map[relay.RowID]struct{}, error) {
+func (m *marking) hit(ctx context.Context, tx *sql.Tx) (map[event.RowID]struct{}, error) {
 	l := m.layout
 	lock := l.selectIDs(table.RowsOf(m.outs)) + " AND " + backend.BeyondIndex(col(l.cols.Payload)) + " FOR UPDATE"
 	if _, err := backend.RowIDs(ctx, tx, lock); err != nil {
 		return nil, err
 	}
 	found, err := backend.RowIDs(ctx, tx, fmt.Sprintf("SELECT t.%s FROM %s WHERE %s", col(l.cols.ID), l.joined(), m.where), l.encode(m.outs))
-	hit := make(map[relay.RowID]struct{}, len(found))
+	hit := make(map[event.RowID]struct{}, len(found))
 	for _, row := range found {
 		hit[row] = struct{}{}
 	}
@@ -176,7 +176,7 @@ const (
 
 // marks sorts outcomes by statement, in the order of ids, so that two relays lock rows in one order.
 // An unclaimed row that goes back unsent needs no mark: it is as it was.
-func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
+func (s *tableDriver) marks(outs []event.Outcome) ([]marking, error) {
 	l := s.layout()
 	type numbered struct {
 		n uint64
@@ -191,13 +191,13 @@ func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
 		order[i] = numbered{n, i}
 	}
 	slices.SortFunc(order, func(a, b numbered) int { return cmp.Compare(a.n, b.n) })
-	sent := make([]relay.Outcome, 0, len(outs))
-	var other []relay.Outcome
+	sent := make([]event.Outcome, 0, len(outs))
+	var other []event.Outcome
 	for _, at := range order {
 		switch o := &outs[at.i]; {
-		case o.State == relay.StateSent:
+		case o.State == event.StateSent:
 			sent = append(sent, *o)
-		case o.State != relay.StateNew || o.Claim != "":
+		case o.State != event.StateNew || o.Claim != "":
 			other = append(other, *o)
 		}
 	}
@@ -212,13 +212,13 @@ func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
 	return marks, nil
 }
 
-func (l *layout) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([]relay.RowID, error) {
-	return l.Lost(&l.is, missed, func(rows []relay.RowID, condition string) ([]relay.RowID, error) {
+func (l *layout) lost(ctx context.Context, tx *sql.Tx, missed []event.Outcome) ([]event.RowID, error) {
+	return l.Lost(&l.is, missed, func(rows []event.RowID, condition string) ([]event.RowID, error) {
 		return backend.RowIDs(ctx, tx, l.selectIDs(rows)+" AND "+condition)
 	})
 }
 
 // selectIDs is the query for those of the rows that exist. More conditions may be appended.
-func (l *layout) selectIDs(rows []relay.RowID) string {
+func (l *layout) selectIDs(rows []event.RowID) string {
 	return fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), backend.IntegerList(rows))
 }

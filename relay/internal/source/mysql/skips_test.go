@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestSkips_DroppedWhenTheirRowsChange(t *testing.T) {
@@ -23,7 +23,7 @@ func TestSkips_DroppedWhenTheirRowsChange(t *testing.T) {
 		write(t, db, "k-2")
 		next := func() []string {
 			for {
-				got, err := s.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1 << 20, Blocked: []relay.Blocked{{Key: "hot", Head: "2"}}})
+				got, err := s.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1 << 20, Blocked: []event.Blocked{{Key: "hot", Head: "2"}}})
 				require.NoError(t, err)
 				if len(got.Events) > 0 || !got.More {
 					return ids(got.Events)

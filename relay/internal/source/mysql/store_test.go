@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/schema"
 )
@@ -74,23 +74,23 @@ func (v flavour) pool(t testing.TB, u url.URL) *sql.DB {
 }
 
 // ownTable is the table of preset postrider.
-func ownTable() relay.Table {
-	return relay.Table{
+func ownTable() event.Table {
+	return event.Table{
 		Name: "outbox_events", Own: true,
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
 			EventType: "event_type", Topic: "topic", MessageKey: "message_key", Payload: "payload", Headers: "headers",
 			Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at", LastError: "last_error",
 			CreatedAt: "created_at", UpdatedAt: "updated_at", SentAt: "sent_at",
 			KafkaTopic: "kafka_topic", KafkaPartition: "kafka_partition", KafkaOffset: "kafka_offset",
 		},
-		States: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
+		States: event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
 	}
 }
 
-func openStore(t *testing.T, dsn string, table relay.Table, change ...func(*relay.StoreOptions)) *testStore {
+func openStore(t *testing.T, dsn string, table event.Table, change ...func(*event.StoreOptions)) *testStore {
 	t.Helper()
-	o := relay.StoreOptions{URL: dsn, Name: "test", Relay: "relay-1", Table: table}
+	o := event.StoreOptions{URL: dsn, Name: "test", Relay: "relay-1", Table: table}
 	for _, f := range change {
 		f(&o)
 	}
@@ -110,7 +110,7 @@ VALUES (?, 'order', ?, 'OrderCreated', '{}')`, id, key)
 	}
 }
 
-func fetch(t *testing.T, s *testStore, f relay.Fetch) []*relay.Event {
+func fetch(t *testing.T, s *testStore, f event.Fetch) []*event.Event {
 	t.Helper()
 	if f.Limit == 0 {
 		f.Limit = 100
@@ -123,7 +123,7 @@ func fetch(t *testing.T, s *testStore, f relay.Fetch) []*relay.Event {
 	return got.Events
 }
 
-func ids(evs []*relay.Event) []string {
+func ids(evs []*event.Event) []string {
 	out := []string{}
 	for _, e := range evs {
 		out = append(out, e.ID)
@@ -131,20 +131,20 @@ func ids(evs []*relay.Event) []string {
 	return out
 }
 
-func outcome(e *relay.Event, s relay.State) relay.Outcome {
-	o := relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: s}
+func outcome(e *event.Event, s event.State) event.Outcome {
+	o := event.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: s}
 	switch s {
-	case relay.StateSent:
-		o.Receipt = relay.Receipt{Topic: "orders", Partition: 2, Offset: 41}
-	case relay.StateFailed:
+	case event.StateSent:
+		o.Receipt = event.Receipt{Topic: "orders", Partition: 2, Offset: 41}
+	case event.StateFailed:
 		o.Attempt, o.RetryAfter, o.LastError = true, time.Hour, "[retriable] TEST: no"
-	case relay.StateDead:
+	case event.StateDead:
 		o.Attempt, o.LastError = true, "[permanent] TEST: never"
 	}
 	return o
 }
 
-func settle(t *testing.T, s *testStore, outs ...relay.Outcome) {
+func settle(t *testing.T, s *testStore, outs ...event.Outcome) {
 	t.Helper()
 	lost, err := s.Settle(t.Context(), outs)
 	require.NoError(t, err)
@@ -156,11 +156,11 @@ func TestStore_reads_and_settles(t *testing.T) {
 		dsn, db := v.newDatabase(t, "")
 		s := openStore(t, dsn, ownTable())
 		write(t, db, "a-1", "a-2", "b-1")
-		evs := fetch(t, s, relay.Fetch{})
+		evs := fetch(t, s, event.Fetch{})
 		require.Equal(t, []string{"a-1", "a-2", "b-1"}, ids(evs))
-		require.Equal(t, relay.StateNew, evs[0].State)
+		require.Equal(t, event.StateNew, evs[0].State)
 		require.WithinDuration(t, time.Now(), evs[0].CreatedAt, time.Minute)
-		settle(t, s, outcome(evs[0], relay.StateSent), outcome(evs[1], relay.StateFailed), outcome(evs[2], relay.StateDead))
-		require.Empty(t, fetch(t, s, relay.Fetch{}))
+		settle(t, s, outcome(evs[0], event.StateSent), outcome(evs[1], event.StateFailed), outcome(evs[2], event.StateDead))
+		require.Empty(t, fetch(t, s, event.Fetch{}))
 	})
 }

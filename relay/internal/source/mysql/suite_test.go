@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -22,9 +22,9 @@ import (
 type kind struct {
 	name   string
 	ddl    string
-	table  relay.Table
+	table  event.Table
 	traits relaytest.Traits
-	claims []relay.ClaimMode
+	claims []event.ClaimMode
 }
 
 // The MySQL article's table, to the letter but for the times that its services write themselves.
@@ -53,9 +53,9 @@ aggregatetype VARCHAR(255) NOT NULL, aggregateid VARCHAR(255) NOT NULL, type VAR
 payload LONGBLOB, ` + "`at` TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3)) DEFAULT CHARACTER SET utf8mb4"
 
 func kinds(v flavour) []kind {
-	article := relay.Table{
+	article := event.Table{
 		Name: "outbox_events", States: ownTable().States,
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
 			EventType: "event_type", Topic: "topic?", MessageKey: "message_key?", Payload: "payload", Headers: "headers?",
 			Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at|next_retry_time", LastError: "last_error?",
@@ -65,17 +65,17 @@ func kinds(v flavour) []kind {
 	}
 	mysql := article
 	mysql.Name = "outbox_event"
-	mysql.States = relay.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "FAILED"}
+	mysql.States = event.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "FAILED"}
 	ddl := articleMySQLDDL
 	if v == mariadbServer { // the article gives the column two names
 		ddl = strings.ReplaceAll(ddl, "next_retry_at", "next_retry_time")
 	}
-	deleted := relay.Table{
+	deleted := event.Table{
 		Name: "`Out Box`", AfterSend: "delete",
-		Columns: relay.Columns{ID: "row", EventID: "event id", AggregateType: "aggregatetype", AggregateID: "aggregateid",
+		Columns: event.Columns{ID: "row", EventID: "event id", AggregateType: "aggregatetype", AggregateID: "aggregateid",
 			EventType: "type", Payload: "payload", CreatedAt: "at"},
 	}
-	all := []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows, relay.ClaimLanes}
+	all := []event.ClaimMode{event.ClaimSingle, event.ClaimRows, event.ClaimLanes}
 	return []kind{
 		{"own", "", ownTable(), relaytest.Traits{NullPayload: true, HeadersJSON: true, NulKeys: true}, all},
 		{"article-mysql", ddl, mysql, relaytest.Traits{NoHeaders: true, NoLastError: true, NoReceipt: true,
@@ -85,7 +85,7 @@ func kinds(v flavour) []kind {
 			TextPayload: true, LastErrorMax: 300}, all},
 		{"deleted", deletedDDL, deleted, relaytest.Traits{NoMessageKey: true, NoTopic: true, NoHeaders: true,
 			NoLastError: true,
-			NoReceipt:   true, NoStatus: true, NullPayload: true}, []relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes}},
+			NoReceipt:   true, NoStatus: true, NullPayload: true}, []event.ClaimMode{event.ClaimSingle, event.ClaimLanes}},
 	}
 }
 
@@ -94,7 +94,7 @@ func kinds(v flavour) []kind {
 func (k kind) harness(t *testing.T, table func(*testing.T) relaytest.Table) relaytest.Harness {
 	h := relaytest.Harness{Claims: k.claims, Traits: k.traits, Table: table}
 	if k.name != "own" {
-		h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
+		h.Claims = tier.Subset(t, h.Claims, event.ClaimLanes)
 		h.Variant = !tier.IsFull()
 		h.Table = tier.Sample(3, table)
 	}
@@ -114,9 +114,9 @@ func TestStore_Conformance(t *testing.T) {
 				p := &tables{t: t, flavour: v, kind: k}
 				h := k.harness(t, p.get)
 				if k.name == "own" && v == mariadbServer {
-					h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes, relay.ClaimRows)
+					h.Claims = tier.Subset(t, h.Claims, event.ClaimLanes, event.ClaimRows)
 				} else if k.name == "own" {
-					h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
+					h.Claims = tier.Subset(t, h.Claims, event.ClaimLanes)
 					h.Variant = !tier.IsFull()
 				}
 				relaytest.RunStore(t, h)
@@ -162,7 +162,7 @@ func (p *tables) get(t *testing.T) relaytest.Table {
 func (p *tables) make(t *testing.T) *testTable {
 	t.Helper()
 	dsn, db := p.flavour.newDatabase(p.t, p.kind.ddl)
-	s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: dsn, Table: p.kind.table})
+	s, err := openWithDriver(t.Context(), event.StoreOptions{URL: dsn, Table: p.kind.table})
 	require.NoError(t, err)
 	p.t.Cleanup(func() { _ = s.Close() })
 	return &testTable{kind: p.kind, dsn: dsn, db: db, l: s.layout(), probe: s}
@@ -180,7 +180,7 @@ type testTable struct {
 	stores []*testStore
 }
 
-func (f *testTable) Open(ctx context.Context, o relay.StoreOptions) (relaytest.Store, error) {
+func (f *testTable) Open(ctx context.Context, o event.StoreOptions) (relaytest.Store, error) {
 	after := o.Table.AfterSend
 	o.URL, o.Table = f.dsn, f.kind.table
 	if after != "" {
@@ -296,11 +296,11 @@ func (f *testTable) Row(t *testing.T, eventID string) (r relaytest.Row, ok bool)
 		return r, false
 	}
 	require.NoError(t, err)
-	r.ID, r.State, r.LastError = relay.RowID(id), stateOf(l.Values, word), lastError.String
+	r.ID, r.State, r.LastError = event.RowID(id), stateOf(l.Values, word), lastError.String
 	r.HasDue, r.DueIn = due.Valid, time.Duration(due.Int64)*time.Microsecond
 	r.HasSent, r.SentAgo = sent.Valid, -time.Duration(sent.Int64)*time.Microsecond
 	if offset.Valid {
-		r.Receipt = &relay.Receipt{Topic: topic.String, Partition: int32(part.Int64), Offset: offset.Int64}
+		r.Receipt = &event.Receipt{Topic: topic.String, Partition: int32(part.Int64), Offset: offset.Int64}
 	}
 	return r, true
 }
@@ -353,7 +353,7 @@ func (f *testTable) park(t *testing.T, eventID string, d time.Duration) {
 	require.True(t, ok)
 	for _, s := range f.stores {
 		if p, held := s.layout().Retries.Get(r.ID); held {
-			s.layout().Retries.Record(&relay.Outcome{Row: p.Row, State: p.State(), RetryAfter: d}, false)
+			s.layout().Retries.Record(&event.Outcome{Row: p.Row, State: p.State(), RetryAfter: d}, false)
 		}
 	}
 }
@@ -370,11 +370,11 @@ func (f *testTable) passSecond(t *testing.T) {
 }
 
 // stateOf goes by the status alone. A table without one is read as NEW.
-func stateOf(values relay.States, status string) relay.State {
-	for _, s := range []relay.State{relay.StateNew, relay.StateFailed, relay.StateDead, relay.StateSent, relay.StateSending} {
+func stateOf(values event.States, status string) event.State {
+	for _, s := range []event.State{event.StateNew, event.StateFailed, event.StateDead, event.StateSent, event.StateSending} {
 		if state.Word(values, s) == status {
 			return s
 		}
 	}
-	return relay.State(status)
+	return event.State(status)
 }

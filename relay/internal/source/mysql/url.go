@@ -14,7 +14,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/internal/diagnosis"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/reload"
@@ -172,6 +172,6 @@ func setTLS(c *driver.Config, values url.Values) (err error) {
 }
 
 // usage is a set-up error about what the configuration or the table says.
-func usage(thing, reason, fix string) *relay.SetupError {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: thing, Reason: reason, Fix: fix}
+func usage(thing, reason, fix string) *event.SetupError {
+	return &event.SetupError{Kind: event.SetupUsage, Thing: thing, Reason: reason, Fix: fix}
 }

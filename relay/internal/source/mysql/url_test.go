@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // secret has every character that trips URL parsers.
@@ -45,9 +45,9 @@ func TestCase_F01_errors_never_show_the_password(t *testing.T) {
 		"",
 	} {
 		_, err := parseURL(raw)
-		e := relay.AsSetup(err)
+		e := event.AsSetup(err)
 		require.NotNil(t, e, "%q was taken", raw)
-		require.Equal(t, relay.SetupUsage, e.Kind)
+		require.Equal(t, event.SetupUsage, e.Kind)
 		require.NotEmpty(t, e.Fix)
 		for text := err; text != nil; {
 			require.NotContains(t, text.Error(), "hunter2")
@@ -91,7 +91,7 @@ func FuzzParseURL(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw string) {
 		c, err := parseURL(raw)
 		if err != nil {
-			require.NotNil(t, relay.AsSetup(err))
+			require.NotNil(t, event.AsSetup(err))
 			return
 		}
 		require.NotEmpty(t, c.DBName)

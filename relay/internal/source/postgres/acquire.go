@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/locksession"
 )
 
@@ -26,12 +26,12 @@ type tableLock struct {
 	table, peers uint32
 	shared       bool // peers take it in shared mode
 	database     uint32
-	unlike       string // see relay.StoreOptions
+	unlike       string // see event.StoreOptions
 	replaced     string // see catalog
 }
 
 // lockModes are the low bits of a lock's second number.
-var lockModes = []relay.ClaimMode{"", relay.ClaimSingle, relay.ClaimRows, relay.ClaimLanes}
+var lockModes = []event.ClaimMode{"", event.ClaimSingle, event.ClaimRows, event.ClaimLanes}
 
 func (s *tableDriver) tableLock() tableLock {
 	c := s.layout.catalog
@@ -118,7 +118,7 @@ func (l *tableLock) holder(ctx context.Context, conn session) string {
 	return text
 }
 
-// Acquire implements relay.Store. The lock belongs to a session outside the pool; a waiting relay asks each second
+// Acquire implements event.Store. The lock belongs to a session outside the pool; a waiting relay asks each second
 // rather than waiting in the server, where the wait would keep a snapshot open and vacuum away.
 func (s *tableDriver) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
 	l, locks := s.tableLock(), s.lockSession(ctx)

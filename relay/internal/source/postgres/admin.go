@@ -13,13 +13,13 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 // counts implements table.Plan.Counts. They are exact only if the window is known to start low enough; see lowEnd.
-func (s *tableDriver) counts(ctx context.Context, a *sqlstore.Admin, bound int) (relay.Counts, error) {
+func (s *tableDriver) counts(ctx context.Context, a *sqlstore.Admin, bound int) (event.Counts, error) {
 	sure := true
 	a.Window = s.window(&sure)
 	counts, err := a.Counts(ctx, bound)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
@@ -29,10 +29,10 @@ func TestAdmin_UsesTheStatusIndex(t *testing.T) {
 	}
 	_, err := a.Counts(t.Context(), 100)
 	require.NoError(t, err)
-	_, _, err = a.Retry(t.Context(), relay.Filter{Key: "k"}, true)
+	_, _, err = a.Retry(t.Context(), event.Filter{Key: "k"}, true)
 	require.NoError(t, err)
-	for _, states := range [][]relay.State{{relay.StateFailed, relay.StateDead}, {relay.StateUnknown}} {
-		_, err = a.List(t.Context(), relay.Filter{States: states})
+	for _, states := range [][]event.State{{event.StateFailed, event.StateDead}, {event.StateUnknown}} {
+		_, err = a.List(t.Context(), event.Filter{States: states})
 		require.NoError(t, err)
 	}
 }
@@ -57,7 +57,7 @@ func TestAdmin_ListsTheBacklogWithoutReadingTheHistory(t *testing.T) {
 		}
 		return query(ctx, sql, args...)
 	}
-	rows, err := a.ListBacklog(t.Context(), relay.Filter{States: []relay.State{relay.StateNew, relay.StateFailed}, Limit: 100})
+	rows, err := a.ListBacklog(t.Context(), event.Filter{States: []event.State{event.StateNew, event.StateFailed}, Limit: 100})
 	require.NoError(t, err)
 	require.Len(t, rows, 2)
 	require.Equal(t, []string{"e1", "e19990"}, []string{rows[0].ID, rows[1].ID})
@@ -69,7 +69,7 @@ func TestAdmin_FindsTheNextEventWithoutReadingScheduledOnes(t *testing.T) {
 	const insert = "INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, next_retry_at) "
 	exec(t, s.conn(), "ALTER TABLE outbox_events ALTER next_retry_at DROP NOT NULL; "+
 		insert+`SELECT 's' || n, 'Order', 'k' || n, 'T', '{}', now() + interval '2 days' FROM generate_series(1, 20000) n; ANALYZE outbox_events`)
-	a := s.open(func(o *relay.StoreOptions) { o.Table = articleTable() }).SQL()
+	a := s.open(func(o *event.StoreOptions) { o.Table = articleTable() }).SQL()
 	query := a.Query
 	a.Query = func(ctx context.Context, sql string, args ...any) ([]backend.Row, error) {
 		plan, err := query(ctx, "EXPLAIN (ANALYZE, TIMING OFF) "+sql, args...)

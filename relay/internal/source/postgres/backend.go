@@ -12,8 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -82,7 +81,7 @@ func (s *tableDriver) Write(ctx context.Context, statements ...string) (n int64,
 		return n, nil
 	}
 	if backend.SQLState(err) == codeLockNotAvailable {
-		return 0, &markerr.RejectedError{Err: markerr.ErrLocked}
+		return 0, &event.RejectedError{Err: event.ErrLocked}
 	}
 	if rejected := s.rejection(ctx, nil, err); rejected != nil {
 		return 0, rejected
@@ -100,7 +99,7 @@ func (s *tableDriver) TrustsCounts(ctx context.Context) (bool, error) {
 func (*tableDriver) Denied(err error) bool { return backend.SQLState(err) == codePrivilege }
 
 func (s *tableDriver) CheckServer(context.Context) error {
-	if s.lockless && s.options.Claim == relay.ClaimSingle {
+	if s.lockless && s.options.Claim == event.ClaimSingle {
 		return poolerRefusal()
 	}
 	return s.layout.checkServer()

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
@@ -28,17 +28,17 @@ func fill(t testing.TB, s *space, n int) {
 // at work and the time of both.
 func drain(t testing.TB, st *testStore, n, batch int) (fetching, settling, all time.Duration) {
 	t.Helper()
-	batches := make(chan []*relay.Event, 2)
-	busy := make(chan []relay.RowID, 1000)
+	batches := make(chan []*event.Event, 2)
+	busy := make(chan []event.RowID, 1000)
 	go func() {
 		defer close(busy)
 		for evs := range batches {
-			outs := make([]relay.Outcome, len(evs))
-			rows := make([]relay.RowID, len(evs))
+			outs := make([]event.Outcome, len(evs))
+			rows := make([]event.RowID, len(evs))
 			for i, e := range evs {
 				rows[i] = e.Row
-				outs[i] = relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: relay.StateSent,
-					Receipt: relay.Receipt{Topic: "orders", Partition: int32(i % 12), Offset: int64(i)}}
+				outs[i] = event.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: event.StateSent,
+					Receipt: event.Receipt{Topic: "orders", Partition: int32(i % 12), Offset: int64(i)}}
 			}
 			began := time.Now()
 			lost, err := st.Settle(t.Context(), outs)
@@ -50,14 +50,14 @@ func drain(t testing.TB, st *testStore, n, batch int) (fetching, settling, all t
 		}
 	}()
 	began := time.Now()
-	inFlight := map[relay.RowID]bool{}
+	inFlight := map[event.RowID]bool{}
 	for got := 0; got < n; {
 		for len(busy) > 0 {
 			for _, row := range <-busy {
 				delete(inFlight, row)
 			}
 		}
-		f := relay.Fetch{Limit: batch, MaxBytes: 8 << 20}
+		f := event.Fetch{Limit: batch, MaxBytes: 8 << 20}
 		for row := range inFlight {
 			f.Busy = append(f.Busy, row)
 		}
@@ -83,7 +83,7 @@ func drain(t testing.TB, st *testStore, n, batch int) (fetching, settling, all t
 func BenchmarkDrain(b *testing.B) {
 	const n, batch = 200_000, 2000
 	for _, sh := range shapes() {
-		for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows} {
+		for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimRows} {
 			if sh.name != "own" && sh.name != "article" {
 				continue
 			}
@@ -93,7 +93,7 @@ func BenchmarkDrain(b *testing.B) {
 					b.StopTimer()
 					s := newSpace(b, url, sh.ddl)
 					fill(b, s, n)
-					st, err := openWithDriver(b.Context(), relay.StoreOptions{URL: s.url, Name: "bench", Relay: "bench", Table: sh.table, Claim: claim})
+					st, err := openWithDriver(b.Context(), event.StoreOptions{URL: s.url, Name: "bench", Relay: "bench", Table: sh.table, Claim: claim})
 					require.NoError(b, err)
 					b.StartTimer()
 					fetching, settling, all := drain(b, st, n, batch)

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
@@ -24,7 +24,7 @@ func TestCase_C17_Lanes(t *testing.T) {
 		return relaytest.BesideSent{
 			Lanes: testLanes,
 			Open: func() relaytest.Store {
-				return s.openMetered(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes })
+				return s.openMetered(func(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, testLanes })
 			},
 			Fill: func(sent int) {
 				exec(t, s.conn(), fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, status, next_retry_at)

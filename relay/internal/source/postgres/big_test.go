@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
@@ -23,7 +23,7 @@ func TestCase_C17_TenMillionSent(t *testing.T) {
 	url := testdb.Required(t, "POSTRIDER_TEST_POSTGRES")
 	for _, c := range []struct {
 		name, ddl string
-		table     relay.Table
+		table     event.Table
 	}{
 		{"own", ownDDL(), ownTable()},
 		{"article", articleDDL, articleTable()},
@@ -48,7 +48,7 @@ func TestCase_C17_TenMillionSent(t *testing.T) {
 // bigCost is in pages: the size of the table and its indexes, the cost of two starts, and medians for the rest.
 type bigCost struct{ table, first, restart, idle, busy, settle, counts int64 }
 
-func pollBesideSent(t *testing.T, url, ddl string, table relay.Table, sent int) (p bigCost) {
+func pollBesideSent(t *testing.T, url, ddl string, table event.Table, sent int) (p bigCost) {
 	s := newSpace(t, url, ddl)
 	conn := s.conn()
 	exec(t, conn, fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, status, sent_at)
@@ -58,7 +58,7 @@ func pollBesideSent(t *testing.T, url, ddl string, table relay.Table, sent int) 
 	exec(t, conn, "ANALYZE outbox_events")
 	require.NoError(t, conn.QueryRow(t.Context(), "SELECT pg_total_relation_size('outbox_events') / current_setting('block_size')::int").Scan(&p.table))
 	open := func() meteredStore {
-		st := s.openMetered(func(o *relay.StoreOptions) { o.Table = table })
+		st := s.openMetered(func(o *event.StoreOptions) { o.Table = table })
 		_, err := st.Acquire(t.Context(), nil)
 		require.NoError(t, err)
 		_, err = st.Doubts(t.Context(), 1000)
@@ -80,16 +80,16 @@ func pollBesideSent(t *testing.T, url, ddl string, table relay.Table, sent int) 
 		measure(&idle, func() { require.Empty(t, s.fetch(st.testStore)) })
 		exec(t, conn, fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
 			SELECT 'n-%d-' || g, 'order', 'key-' || g, 'OrderCreated', '{}' FROM generate_series(1, 100) g`, round))
-		var evs []*relay.Event
+		var evs []*event.Event
 		measure(&busy, func() {
-			got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 1000, MaxBytes: 1 << 20})
+			got, err := st.Fetch(t.Context(), event.Fetch{Limit: 1000, MaxBytes: 1 << 20})
 			require.NoError(t, err)
 			evs = got.Events
 		})
 		require.Len(t, evs, 100)
-		outs := make([]relay.Outcome, len(evs))
+		outs := make([]event.Outcome, len(evs))
 		for i, e := range evs {
-			outs[i] = relay.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: relay.StateSent}
+			outs[i] = event.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: event.StateSent}
 		}
 		measure(&settle, func() {
 			lost, err := st.Settle(t.Context(), outs)
@@ -107,7 +107,7 @@ func pollBesideSent(t *testing.T, url, ddl string, table relay.Table, sent int) 
 
 // cursorKept tells whether a restart need not read the first rows of the product's own table. Other tables
 // have no place for that: their index tells.
-func cursorKept(t *testing.T, conn *pgx.Conn, table relay.Table, rows int64) bool {
+func cursorKept(t *testing.T, conn *pgx.Conn, table event.Table, rows int64) bool {
 	if !table.Own {
 		return true
 	}

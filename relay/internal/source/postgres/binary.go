@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Inside the store, a bytea key, event id, type or topic is its hex text (\x6f72…), so that one set of
@@ -63,7 +63,7 @@ func (l *layout) bytes(name string) string {
 	return l.catalog.charset.Bytes(l.text(name))
 }
 
-func (l *layout) rawEvent(e *relay.Event) {
+func (l *layout) rawEvent(e *event.Event) {
 	b := l.binary
 	if b.key && e.Key != nil {
 		e.Key = new(b.key.decode(*e.Key))
@@ -72,7 +72,7 @@ func (l *layout) rawEvent(e *relay.Event) {
 	e.AggregateType, e.AggregateID = b.aggregateType.decode(e.AggregateType), b.aggregateID.decode(e.AggregateID)
 }
 
-func (l *layout) rawFetched(got relay.Fetched) relay.Fetched {
+func (l *layout) rawFetched(got event.Fetched) event.Fetched {
 	if l.binary == (binaryFields{}) {
 		return got
 	}
@@ -85,12 +85,12 @@ func (l *layout) rawFetched(got relay.Fetched) relay.Fetched {
 	return got
 }
 
-func (l *layout) hexFetch(f relay.Fetch) relay.Fetch {
+func (l *layout) hexFetch(f event.Fetch) event.Fetch {
 	if !l.binary.key {
 		return f
 	}
 	f.Blocked, f.Reopened = slices.Clone(f.Blocked), slices.Clone(f.Reopened)
-	for _, keys := range [][]relay.Blocked{f.Blocked, f.Reopened} {
+	for _, keys := range [][]event.Blocked{f.Blocked, f.Reopened} {
 		for i := range keys {
 			keys[i].Key = l.binary.key.encode(keys[i].Key)
 		}
@@ -98,7 +98,7 @@ func (l *layout) hexFetch(f relay.Fetch) relay.Fetch {
 	return f
 }
 
-func (l *layout) hexOutcomes(outs []relay.Outcome) []relay.Outcome {
+func (l *layout) hexOutcomes(outs []event.Outcome) []event.Outcome {
 	if !l.binary.eventID {
 		return outs
 	}
@@ -109,7 +109,7 @@ func (l *layout) hexOutcomes(outs []relay.Outcome) []relay.Outcome {
 	return outs
 }
 
-func (l *layout) hexFilter(f relay.Filter) relay.Filter {
+func (l *layout) hexFilter(f event.Filter) event.Filter {
 	b := l.binary
 	f.Key, f.Type, f.Topic = b.key.encodeSet(f.Key), b.eventType.encodeSet(f.Type), b.topic.encodeSet(f.Topic)
 	f.AggregateType, f.EventIDs = b.aggregateType.encodeSet(f.AggregateType), slices.Clone(f.EventIDs)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestBinaryKeys_LanesHashTheBytes(t *testing.T) {
@@ -16,15 +16,15 @@ func TestBinaryKeys_LanesHashTheBytes(t *testing.T) {
 			SELECT int4send(n), 'o', int4send(n), 'T', '{}' FROM generate_series(-20, 19) n`)
 		seen := 0
 		for lane := range int32(testLanes) {
-			st := s.openLanes(articleTable(), relay.OwnLane{Lane: lane})
-			got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 100, MaxBytes: 1 << 20})
+			st := s.openLanes(articleTable(), event.OwnLane{Lane: lane})
+			got, err := st.Fetch(t.Context(), event.Fetch{Limit: 100, MaxBytes: 1 << 20})
 			require.NoError(t, err)
 			for _, e := range got.Events {
 				seen++
 				require.Len(t, *e.Key, 4)
-				require.Equal(t, lane, relay.LaneOf(*e.Key, testLanes))
+				require.Equal(t, lane, event.LaneOf(*e.Key, testLanes))
 				require.True(t, st.scanner.View().Lanes.Has(st.layout.binary.key.encode(*e.Key)))
-				unsettled, err := st.Unsettled(t.Context(), []relay.RowID{e.Row})
+				unsettled, err := st.Unsettled(t.Context(), []event.RowID{e.Row})
 				require.NoError(t, err)
 				require.Equal(t, *e.Key, unsettled[0].EventID)
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 )
@@ -113,7 +113,7 @@ func lit(s string) string { return backend.For(outbox.Postgres).Literal(s) }
 func readCatalog(ctx context.Context, conn *pgx.Conn, name string, privileges ...string) (*catalog, error) {
 	quoted, err := outbox.Postgres.QuoteTable(name)
 	if err != nil {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.table", Reason: err.Error(),
+		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "outbox.table", Reason: err.Error(),
 			Fix: "use table or schema.table, and double-quote any part that contains a dot"}
 	}
 	c := &catalog{}

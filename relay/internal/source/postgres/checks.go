@@ -11,12 +11,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/diagnosis"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 )
 
-// check makes the checks of a plain table that only PostgreSQL needs. Every problem is a *relay.SetupError.
+// check makes the checks of a plain table that only PostgreSQL needs. Every problem is a *event.SetupError.
 func (l *layout) check(ctx context.Context, conn *pgx.Conn) error {
 	return preflight.Run(ctx, []preflight.Check{
 		{ID: "table.row-security", Run: func() error { return l.checkRowSecurity(ctx, conn, l.Options.ReadOnly) }},
@@ -30,12 +30,12 @@ func (l *layout) checkServer() error {
 	c := l.catalog
 	switch {
 	case c.recovery:
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: "the server is a read-only replica (in recovery)",
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url", Reason: "the server is a read-only replica (in recovery)",
 			Fix: "connect to the primary, for example with target_session_attrs=read-write and all hosts in database.url"}
 	case c.readOnly && c.readOnlyFix == fixDemoted:
-		return &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "database.url", Reason: "the server is read-only (default_transaction_read_only = on)", Fix: fixDemoted}
+		return &event.SetupError{Kind: event.SetupUnreachable, Thing: "database.url", Reason: "the server is read-only (default_transaction_read_only = on)", Fix: fixDemoted}
 	case c.readOnly:
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url",
 			Reason: fmt.Sprintf("transactions of user %q are read-only by default (default_transaction_read_only = on)", c.user),
 			Fix:    c.readOnlyFix}
 	case c.kind != "r" && c.kind != "p":
@@ -183,7 +183,7 @@ func (l *layout) checkZone(ctx context.Context, conn *pgx.Conn) error {
 	var at time.Time
 	err := conn.QueryRow(ctx, "SELECT (statement_timestamp() AT TIME ZONE $1::text)::timestamp", l.zone).Scan(&at)
 	if backend.SQLState(err) != "" {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.time_zone", Reason: fmt.Sprintf("the server does not recognize time zone %q", l.zone),
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "outbox.time_zone", Reason: fmt.Sprintf("the server does not recognize time zone %q", l.zone),
 			Fix: "use a name from pg_timezone_names, such as Europe/Berlin"}
 	}
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
@@ -45,7 +45,7 @@ func (l *layout) indexed(condition string) string {
 	if l.own {
 		return l.col(l.cols.NextRetryAt, "timestamptz") + " IS NOT NULL AND " + condition
 	}
-	var states []relay.State
+	var states []event.State
 	for _, b := range l.is.BlockingStates {
 		states = append(states, b.State)
 	}
@@ -54,7 +54,7 @@ func (l *layout) indexed(condition string) string {
 
 // inStates adds the list of statuses that a condition implies. Without bitmap scans, PostgreSQL uses an index for such a
 // list, but reads the whole table for an OR.
-func (l *layout) inStates(condition string, states ...relay.State) string {
+func (l *layout) inStates(condition string, states ...event.State) string {
 	if len(states) < 2 {
 		return condition
 	}

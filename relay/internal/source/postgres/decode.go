@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -51,7 +51,7 @@ type decoder struct {
 	types     *pgtype.Map
 	now       time.Time     // the database's clock
 	likely    int           // rows that will come, as far as the last read tells
-	events    []relay.Event // room for those that are to come
+	events    []event.Event // room for those that are to come
 	made      int           // how much room was made
 }
 
@@ -77,7 +77,7 @@ func (d *decoder) records(rows pgx.Rows) (recs []pgscan.Row, marker int64, err e
 			r.Key = new(string(raw[atKey]))
 		}
 		state := number(raw[atState], fields[atState].Format)
-		r.State = [...]relay.State{relay.StateNew, relay.StateFailed, relay.StateSending, stateAhead: relay.StateNew}[state]
+		r.State = [...]event.State{event.StateNew, event.StateFailed, event.StateSending, stateAhead: event.StateNew}[state]
 		if state == stateAhead { // A local time that a change of the clocks skips can be ahead although its instant is not.
 			r.Wait = max(time.Duration(number(raw[atWait], fields[atWait].Format)), 1) * time.Microsecond
 		}
@@ -124,7 +124,7 @@ func (d *decoder) event(r *pgscan.Row, raw [][]byte, fields []pgconn.FieldDescri
 	case err != nil:
 		return fmt.Errorf("read the claim or due time: %w", err)
 	case d.claimed:
-		e.State, e.Claim = relay.StateSending, formatClaim(stamp)
+		e.State, e.Claim = event.StateSending, formatClaim(stamp)
 	case !stamp.IsZero() && !e.CreatedAt.IsZero():
 		e.Delay = stamp.Sub(e.CreatedAt)
 	}
@@ -134,7 +134,7 @@ func (d *decoder) event(r *pgscan.Row, raw [][]byte, fields []pgconn.FieldDescri
 		}
 	}
 	if raw[atHeaders] != nil {
-		e.Headers, e.Malformed = relay.DecodeHeaders(raw[atHeaders])
+		e.Headers, e.Malformed = event.DecodeHeaders(raw[atHeaders])
 	}
 	if r.Size = e.Size(); d.scans {
 		r.Size = number(raw[atSize], fields[atSize].Format)
@@ -144,9 +144,9 @@ func (d *decoder) event(r *pgscan.Row, raw [][]byte, fields []pgconn.FieldDescri
 
 // room gives the place of one event. Many lie side by side, and are not moved once they are there. It is made as it is
 // needed: under steady traffic nearly every read finds one or two.
-func (d *decoder) room() *relay.Event {
+func (d *decoder) room() *event.Event {
 	if len(d.events) == 0 {
-		d.events = make([]relay.Event, max(4, d.made, d.likely-d.made))
+		d.events = make([]event.Event, max(4, d.made, d.likely-d.made))
 		d.made += len(d.events)
 	}
 	e := &d.events[0]

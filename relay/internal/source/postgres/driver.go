@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/locksession"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
@@ -24,7 +24,7 @@ const minVersion = 13
 
 // tableDriver implements table.Driver. Its methods may be called from several goroutines.
 type tableDriver struct {
-	options relay.StoreOptions
+	options event.StoreOptions
 	config  *pgx.ConnConfig
 	db      *db
 	layout  *layout
@@ -52,7 +52,7 @@ type tableDriver struct {
 
 // TableAccess connects on behalf of the relay's store. It is not for use by applications.
 // Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
-func TableAccess(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+func TableAccess(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 	o = table.WithDefaults(o)
 	p, err := pgconnect.Open(ctx, o, minVersion)
 	if err != nil {
@@ -113,11 +113,11 @@ func (s *tableDriver) Plan(ctx context.Context, t *table.Layout) (table.Plan, er
 
 func (s *tableDriver) newScanner(source pgscan.Source) *pgscan.Scanner {
 	l := s.layout
-	o := pgscan.Options{Claims: l.claim == relay.ClaimRows, Unordered: l.gapless, TrackDelays: !l.own, Schedules: l.is.Scheduled != "FALSE"}
+	o := pgscan.Options{Claims: l.claim == event.ClaimRows, Unordered: l.gapless, TrackDelays: !l.own, Schedules: l.is.Scheduled != "FALSE"}
 	o.Rule, o.Holds = l.Rule, &l.Lookahead.Holds
 	o.Holds.EncodeKey, o.Holds.DecodeID = l.binary.key.encode, l.binary.eventID.decode
 	o.FindEarly = o.Schedules && !l.own && (l.statusIndex || l.hasTimeIndex())
-	if l.claim == relay.ClaimLanes {
+	if l.claim == event.ClaimLanes {
 		o.Lanes = pgscan.NewLaneSet(l.lanes, nil, l.binary.key.decode)
 	}
 	return pgscan.New(source, o)
@@ -128,24 +128,24 @@ const poolerWarning = "the connection goes through a pooler, so no advisory lock
 	"or add pool_mode=session to database.url if each client keeps its session"
 
 func poolerRefusal() error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url",
 		Reason: "the connection goes through a pooler, which may not hold the advisory lock that gives this relay exclusive use of the table",
 		Fix: "connect directly to PostgreSQL\nor set relay.claim: lanes\n" +
 			"or, if each client keeps its session (PgBouncer in session mode, Neon's direct endpoint), set pool_mode=session in database.url"}
 }
 
 // Fetch implements table.Scanner.
-func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (s *tableDriver) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	s.unsure.keep(f.Busy)
 	if s.owner.Away() {
-		return relay.Fetched{}, fmt.Errorf("fetch: %w", s.owner.Explain(errAway))
+		return event.Fetched{}, fmt.Errorf("fetch: %w", s.owner.Explain(errAway))
 	}
 	if err := s.begin(ctx); err != nil {
-		return relay.Fetched{}, err
+		return event.Fetched{}, err
 	}
 	if err := s.checkVisible(ctx, policyCheckEvery); err != nil {
 		s.owner.Suspect()
-		return relay.Fetched{}, err
+		return event.Fetched{}, err
 	}
 	if s.policies.changed.Swap(false) { // the cursor may have passed hidden rows
 		s.reader.sentinel.tripped = true
@@ -155,7 +155,7 @@ func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, 
 	got, err := s.fetchValidated(ctx, f)
 	if err != nil {
 		s.owner.Suspect()
-		return relay.Fetched{}, err
+		return event.Fetched{}, err
 	}
 	return s.layout.rawFetched(s.layout.Claims.End(got)), nil
 }
@@ -164,7 +164,7 @@ func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, 
 func (s *tableDriver) begin(ctx context.Context) error {
 	s.started.Lock()
 	defer s.started.Unlock()
-	if s.beginning || s.options.Claim == relay.ClaimLanes { // there Own places it
+	if s.beginning || s.options.Claim == event.ClaimLanes { // there Own places it
 		return nil
 	}
 	cursor, early, err := s.keeper.start(ctx)

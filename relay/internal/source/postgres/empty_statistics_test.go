@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestMarksAndClaimsDoNotScanATableWhoseStatisticsShowNoRows(t *testing.T) {
@@ -25,7 +25,7 @@ func TestMarksAndClaimsDoNotScanATableWhoseStatisticsShowNoRows(t *testing.T) {
 		marking := s.open()
 		text, pages := plan(t, marking, marking.marks.fresh, ids, []string{"n1", "n2", "n3"}, []int32{1, 1, 1}, []int32{0, 0, 0}, ids, []string{"orders"})
 		require.Less(t, pages, 150, text)
-		claiming := s.open(func(o *relay.StoreOptions) { o.Claim = relay.ClaimRows })
+		claiming := s.open(func(o *event.StoreOptions) { o.Claim = event.ClaimRows })
 		text, pages = plan(t, claiming, claiming.reader.sql.claim, ids, 3, 1<<20)
 		require.Less(t, pages, 150, text)
 	})

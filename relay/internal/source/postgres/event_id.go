@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -59,7 +59,7 @@ func (l *layout) hasEventID(ids []string, bind func(any) string) string {
 	return column + " = ANY (" + bind(values) + "::text[]::" + typ + "[])"
 }
 
-// tag is relay.Event.Tag as text, or "".
+// tag is event.Event.Tag as text, or "".
 func (l *layout) tag() string {
 	tag := sqlstore.TagExpr(outbox.Postgres, &l.cols, l.claim, func(name string) backend.Ref {
 		ref := backend.Ref{Expr: l.col(name, "")}
@@ -83,7 +83,7 @@ func (l *layout) taggedID() string {
 }
 
 // eventParam is what a mark compares with the row; see sameEvent.
-func (l *layout) eventParam(o *relay.Outcome) string {
+func (l *layout) eventParam(o *event.Outcome) string {
 	if l.tagged {
 		return o.Tag
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/golden"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
@@ -18,7 +18,7 @@ func TestStatements_MatchTheGoldenFiles(t *testing.T) {
 			continue
 		}
 		space := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), sh.ddl)
-		s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: space.url, Table: sh.table, Claim: relay.ClaimLanes, Lanes: 6})
+		s, err := openWithDriver(t.Context(), event.StoreOptions{URL: space.url, Table: sh.table, Claim: event.ClaimLanes, Lanes: 6})
 		require.NoError(t, err)
 		require.NoError(t, s.Close())
 		reads, marks := s.reader.sql, s.marks

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/schema"
@@ -104,7 +104,7 @@ func exec(t testing.TB, conn *pgx.Conn, sql string, args ...any) {
 }
 
 // ownColumns are those of preset postrider.
-var ownColumns = relay.Columns{
+var ownColumns = event.Columns{
 	ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
 	EventType: "event_type", Topic: "topic", MessageKey: "message_key", Payload: "payload", Headers: "headers",
 	Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at", LastError: "last_error",
@@ -112,21 +112,21 @@ var ownColumns = relay.Columns{
 	KafkaTopic: "kafka_topic", KafkaPartition: "kafka_partition", KafkaOffset: "kafka_offset",
 }
 
-var articleStates = relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}
+var articleStates = event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}
 
 // ownTable is preset postrider.
-func ownTable() relay.Table {
-	return relay.Table{Name: "outbox_events", Own: true, Columns: ownColumns, States: articleStates}
+func ownTable() event.Table {
+	return event.Table{Name: "outbox_events", Own: true, Columns: ownColumns, States: articleStates}
 }
 
 // articleTable is preset article-postgres: most columns may be missing.
-func articleTable() relay.Table {
+func articleTable() event.Table {
 	c := ownColumns
 	for _, name := range []*string{&c.Topic, &c.MessageKey, &c.Headers, &c.LastError, &c.CreatedAt, &c.UpdatedAt, &c.SentAt,
 		&c.KafkaTopic, &c.KafkaPartition, &c.KafkaOffset} {
 		*name += "?"
 	}
-	return relay.Table{Name: "outbox_events", Columns: c, States: articleStates}
+	return event.Table{Name: "outbox_events", Columns: c, States: articleStates}
 }
 
 const articleDDL = `CREATE TABLE outbox_events (
@@ -142,9 +142,9 @@ func ownDDL() string { return schema.Print(outbox.Postgres) }
 type shape struct {
 	name   string
 	ddl    string
-	table  relay.Table
+	table  event.Table
 	traits relaytest.Traits
-	claims []relay.ClaimMode
+	claims []event.ClaimMode
 	// through is the variable of the server that the store connects to, if not the one under test.
 	through string
 	newest  bool // the wide tier runs it on the newest server instead of the oldest
@@ -205,7 +205,7 @@ func (tt *testTable) aside(f func(conn *pgx.Conn)) {
 	f(tt.side)
 }
 
-func (tt *testTable) Open(ctx context.Context, o relay.StoreOptions) (relaytest.Store, error) {
+func (tt *testTable) Open(ctx context.Context, o event.StoreOptions) (relaytest.Store, error) {
 	after := o.Table.AfterSend
 	o.URL, o.Table = tt.space.url, tt.shape.table
 	if tt.shape.through != "" {
@@ -221,7 +221,7 @@ func (tt *testTable) Open(ctx context.Context, o relay.StoreOptions) (relaytest.
 	tt.space.Cleanup(func() {
 		_ = st.Close()
 		// Where FAILED shares the word of NEW, what a person retries is for the sweep to find.
-		if st.options.Claim != relay.ClaimRows && !tt.shape.traits.FailedIsNew && st.SweepFound() != 0 {
+		if st.options.Claim != event.ClaimRows && !tt.shape.traits.FailedIsNew && st.SweepFound() != 0 {
 			tt.space.Errorf("the sweep found %d rows that the cursor had missed", st.SweepFound())
 		}
 	})
@@ -378,11 +378,11 @@ func (tt *testTable) Row(t *testing.T, eventID string) (relaytest.Row, bool) {
 		return r, false
 	}
 	require.NoError(t, err)
-	r.ID, r.LastError = relay.RowID(id), text(lastEr)
+	r.ID, r.LastError = event.RowID(id), text(lastEr)
 	if status != nil {
-		words := map[string]relay.State{}
+		words := map[string]event.State{}
 		s := sh.table.States
-		words[s.Dead], words[s.Failed], words[s.Sent], words[s.Sending], words[s.New] = relay.StateDead, relay.StateFailed, relay.StateSent, relay.StateSending, relay.StateNew
+		words[s.Dead], words[s.Failed], words[s.Sent], words[s.Sending], words[s.New] = event.StateDead, event.StateFailed, event.StateSent, event.StateSending, event.StateNew
 		r.State = words[*status]
 	}
 	if due != nil {
@@ -392,7 +392,7 @@ func (tt *testTable) Row(t *testing.T, eventID string) (relaytest.Row, bool) {
 		r.HasSent, r.SentAgo = true, time.Duration(*sent*float64(time.Second))
 	}
 	if offset != nil {
-		r.Receipt = &relay.Receipt{Topic: text(topic), Partition: *partition, Offset: *offset}
+		r.Receipt = &event.Receipt{Topic: text(topic), Partition: *partition, Offset: *offset}
 	}
 	return r, true
 }
@@ -418,7 +418,7 @@ func (tt *testTable) Edit(t *testing.T, eventID string, e relaytest.Edit) {
 	}
 	if e.State != nil {
 		s := sh.table.States
-		words := map[relay.State]string{relay.StateDead: s.Dead, relay.StateFailed: s.Failed, relay.StateSent: s.Sent, relay.StateSending: s.Sending, relay.StateNew: s.New}
+		words := map[event.State]string{event.StateDead: s.Dead, event.StateFailed: s.Failed, event.StateSent: s.Sent, event.StateSending: s.Sending, event.StateNew: s.New}
 		add(c.Status, lit(words[*e.State])+"::"+typeAfter(sh.ddl, "status"))
 	}
 	if e.RetryCount != nil {

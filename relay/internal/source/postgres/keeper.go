@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/diagnosis"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -102,7 +102,7 @@ func (k *keeper) savedCursor(ctx context.Context) (int64, error) {
 // mayKeep finds out whether the cursor can be read, and whether it can be kept.
 func (k *keeper) mayKeep(ctx context.Context) (readable bool, err error) {
 	readable, writable, err := k.cursorRights(ctx)
-	k.saves.Store(writable && (!k.store.layout.gapless || k.store.options.Claim != relay.ClaimLanes))
+	k.saves.Store(writable && (!k.store.layout.gapless || k.store.options.Claim != event.ClaimLanes))
 	return readable, err
 }
 
@@ -119,7 +119,7 @@ func (k *keeper) cursorRights(ctx context.Context) (readable, writable bool, err
 
 // noteRights tells of a cursor that cannot be kept: each start then reads the history again.
 func (k *keeper) noteRights(ctx context.Context) error {
-	if o := k.store.options; !k.store.layout.own || o.ReadOnly || o.Claim == relay.ClaimLanes {
+	if o := k.store.options; !k.store.layout.own || o.ReadOnly || o.Claim == event.ClaimLanes {
 		return nil
 	}
 	readable, writable, err := k.cursorRights(ctx)
@@ -241,7 +241,7 @@ func (k *keeper) save(ctx context.Context) {
 	if !k.saves.Load() {
 		return
 	}
-	if k.store.options.Claim == relay.ClaimLanes {
+	if k.store.options.Claim == event.ClaimLanes {
 		k.saveLanes(ctx)
 		return
 	}
@@ -348,7 +348,7 @@ func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) ([]
 // unknown returns those of the rows that are nowhere accounted for.
 func (k *keeper) unknown(recs []pgscan.Row) []pgscan.Row {
 	if m := k.store.reader.memory; m != nil {
-		recs = slices.DeleteFunc(recs, func(r pgscan.Row) bool { return m.State(pgscan.RowID(r.ID)) != relay.StateNew })
+		recs = slices.DeleteFunc(recs, func(r pgscan.Row) bool { return m.State(pgscan.RowID(r.ID)) != event.StateNew })
 	}
 	return k.store.scanner.Untracked(recs, k.store.clock.now())
 }
@@ -392,7 +392,7 @@ func (k *keeper) rows(ctx context.Context, sql string, args ...any) (recs []pgsc
 	err = k.store.db.tx(ctx, stmt{sql: sql, args: args, read: func(rows pgx.Rows) error {
 		recs, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (r pgscan.Row, err error) {
 			var hadSchedule bool
-			r.State = relay.StateNew
+			r.State = event.StateNew
 			if err = row.Scan(&r.ID, &r.Key, &hadSchedule); hadSchedule {
 				r.Kind = pgscan.KindScheduled
 			}

@@ -6,12 +6,12 @@ import (
 	"math"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
-// inLane is the condition for rows of the lanes that a bool[] parameter names; see relay.LaneOf.
+// inLane is the condition for rows of the lanes that a bool[] parameter names; see event.LaneOf.
 func (l *layout) inLane(param int) string {
 	return fmt.Sprintf("($%d::bool[])[1 + %s]", param, l.laneOf())
 }
@@ -22,7 +22,7 @@ func (l *layout) laneOf() string {
 }
 
 // Own implements table.Scanner. Taking lanes away needs no database.
-func (s *tableDriver) Own(ctx context.Context, lanes []relay.OwnLane) error {
+func (s *tableDriver) Own(ctx context.Context, lanes []event.OwnLane) error {
 	set := pgscan.NewLaneSet(s.options.Lanes, lanes, s.layout.binary.key.decode)
 	s.started.Lock()
 	defer s.started.Unlock()
@@ -47,7 +47,7 @@ func (s *tableDriver) Own(ctx context.Context, lanes []relay.OwnLane) error {
 // Low implements table.Scanner. Only the product's own table is read in a way that knows one: the scans of
 // other tables begin at what their index of states finds.
 func (s *tableDriver) Low() string {
-	if s.options.Claim != relay.ClaimLanes || !s.layout.own || s.layout.gapless || s.scanner.View().Lanes.Empty() {
+	if s.options.Claim != event.ClaimLanes || !s.layout.own || s.layout.gapless || s.scanner.View().Lanes.Empty() {
 		return ""
 	}
 	return s.scanner.Position()

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
@@ -20,9 +20,9 @@ import (
 const testLanes = 16
 
 // openLanes opens a store that owns the lanes given, or all.
-func (s *space) openLanes(table relay.Table, lanes ...relay.OwnLane) *testStore {
+func (s *space) openLanes(table event.Table, lanes ...event.OwnLane) *testStore {
 	s.Helper()
-	st := s.open(func(o *relay.StoreOptions) { o.Table, o.Claim, o.Lanes = table, relay.ClaimLanes, testLanes })
+	st := s.open(func(o *event.StoreOptions) { o.Table, o.Claim, o.Lanes = table, event.ClaimLanes, testLanes })
 	if len(lanes) == 0 {
 		lanes = ownedLanes(0, testLanes)
 	}
@@ -30,10 +30,10 @@ func (s *space) openLanes(table relay.Table, lanes ...relay.OwnLane) *testStore 
 	return st
 }
 
-func ownedLanes(from, n int32) []relay.OwnLane {
-	var out []relay.OwnLane
+func ownedLanes(from, n int32) []event.OwnLane {
+	var out []event.OwnLane
 	for lane := from; lane < from+n; lane++ {
-		out = append(out, relay.OwnLane{Lane: lane})
+		out = append(out, event.OwnLane{Lane: lane})
 	}
 	return out
 }
@@ -41,8 +41,8 @@ func ownedLanes(from, n int32) []relay.OwnLane {
 func TestLanes_Refused(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
-	e := refused(t, s.options(func(o *relay.StoreOptions) { o.Claim = relay.ClaimLanes }))
-	require.Equal(t, relay.SetupUsage, e.Kind)
+	e := refused(t, s.options(func(o *event.StoreOptions) { o.Claim = event.ClaimLanes }))
+	require.Equal(t, event.SetupUsage, e.Kind)
 	require.Equal(t, "relay.lanes", e.Thing)
 	st := s.open()
 	require.ErrorContains(t, st.Own(t.Context(), ownedLanes(0, 1)), "claim: single")
@@ -54,17 +54,17 @@ func TestLanes_NoKey(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL()+"; ALTER TABLE outbox_events ALTER aggregate_id DROP NOT NULL")
 	exec(t, s.conn(), "INSERT INTO outbox_events (event_id, aggregate_type, event_type) SELECT 'e' || g, 'order', 'T' FROM generate_series(1, 60) g")
-	st := s.open(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes })
+	st := s.open(func(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, testLanes })
 	all := 0
 	for lane := range int32(testLanes) {
 		require.NoError(t, st.Own(t.Context(), ownedLanes(lane, 1)))
 		evs := s.fetch(st)
 		for _, e := range evs {
 			require.Nil(t, e.Key)
-			require.Equal(t, lane, relay.LaneOf(string(e.Row), testLanes))
+			require.Equal(t, lane, event.LaneOf(string(e.Row), testLanes))
 		}
 		all += len(evs)
-		s.settle(st, relay.StateSent, evs...)
+		s.settle(st, event.StateSent, evs...)
 	}
 	require.Equal(t, 60, all)
 }
@@ -94,16 +94,16 @@ func TestLanes_Encodings(t *testing.T) {
 				_, err := conn.Exec(t.Context(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type) VALUES ($1, 'order', $2, 'T')`, fmt.Sprint(i), key)
 				require.NoError(t, err)
 			}
-			st := s.open(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes })
+			st := s.open(func(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, testLanes })
 			var came []string
 			for lane := range int32(testLanes) {
 				require.NoError(t, st.Own(t.Context(), ownedLanes(lane, 1)))
 				evs := s.fetch(st)
 				for _, e := range evs {
-					require.Equal(t, lane, relay.LaneOf(*e.Key, testLanes), "key %q", *e.Key)
+					require.Equal(t, lane, event.LaneOf(*e.Key, testLanes), "key %q", *e.Key)
 					came = append(came, *e.Key)
 				}
-				s.settle(st, relay.StateSent, evs...)
+				s.settle(st, event.StateSent, evs...)
 			}
 			require.ElementsMatch(t, keys, came)
 		})
@@ -128,21 +128,21 @@ func TestLanes_LowEnd(t *testing.T) {
 	require.Equal(t, "5001", fresh.Low(), "not from the beginning")
 	exec(t, s.conn(), "DELETE FROM outbox_events WHERE id < 10")
 	s.write("a:1", "b:2")
-	s.settle(fresh, relay.StateSent, s.fetch(fresh)...)
+	s.settle(fresh, event.StateSent, s.fetch(fresh)...)
 	require.Equal(t, "5003", fresh.Low())
 	require.NoError(t, fresh.Close())
 	require.EqualValues(t, 5_001, saved(), "left alone")
 
-	next := s.openLanes(ownTable(), relay.OwnLane{Lane: 1, Low: "5003"}, relay.OwnLane{Lane: 2, Low: "5002"})
+	next := s.openLanes(ownTable(), event.OwnLane{Lane: 1, Low: "5003"}, event.OwnLane{Lane: 2, Low: "5002"})
 	require.Equal(t, "5002", next.Low())
-	require.NoError(t, next.Own(t.Context(), []relay.OwnLane{{Lane: 1, Low: "5003"}}))
+	require.NoError(t, next.Own(t.Context(), []event.OwnLane{{Lane: 1, Low: "5003"}}))
 	require.Equal(t, "5002", next.Low(), "losing a lane moves nothing")
-	require.NoError(t, next.Own(t.Context(), []relay.OwnLane{{Lane: 1, Low: "5003"}, {Lane: 5, Low: "300"}}))
+	require.NoError(t, next.Own(t.Context(), []event.OwnLane{{Lane: 1, Low: "5003"}, {Lane: 5, Low: "300"}}))
 	require.Equal(t, "300", next.Low())
 
 	exec(t, s.conn(), "TRUNCATE outbox_events RESTART IDENTITY")
 	s.write("c:3")
-	emptied := s.openLanes(ownTable(), relay.OwnLane{Lane: relay.LaneOf("3", testLanes), Low: "5003"})
+	emptied := s.openLanes(ownTable(), event.OwnLane{Lane: event.LaneOf("3", testLanes), Low: "5003"})
 	require.Equal(t, []string{"c"}, names(s.fetch(emptied)), "a position of the old table is not believed")
 }
 
@@ -156,11 +156,11 @@ func TestCase_C17_FirstRelay(t *testing.T) {
 	one := s.openLanes(ownTable(), ownedLanes(0, testLanes/2)...)
 	two := s.openLanes(ownTable(), ownedLanes(testLanes/2, testLanes/2)...)
 	for _, st := range []*testStore{one, two} {
-		s.settle(st, relay.StateSent, s.fetch(st)...)
+		s.settle(st, event.StateSent, s.fetch(st)...)
 		require.Empty(t, s.fetch(st))
 	}
-	laned := func(o *relay.StoreOptions) { o.Name, o.Claim, o.Lanes = "another", relay.ClaimLanes, 7 }
-	single := func(o *relay.StoreOptions) { o.Name = "a-third" }
+	laned := func(o *event.StoreOptions) { o.Name, o.Claim, o.Lanes = "another", event.ClaimLanes, 7 }
+	single := func(o *event.StoreOptions) { o.Name = "a-third" }
 
 	require.NoError(t, one.Close())
 	require.NoError(t, two.Close())
@@ -180,11 +180,11 @@ func TestCase_C17_FirstRelay(t *testing.T) {
 }
 
 // firstReads counts the rows that a relay looks at before it has come to the end of the table.
-func (s *space) firstReads(change func(*relay.StoreOptions)) int {
+func (s *space) firstReads(change func(*event.StoreOptions)) int {
 	s.Helper()
 	st := s.open(change)
 	counted := watchReads(st)
-	if st.options.Claim == relay.ClaimLanes {
+	if st.options.Claim == event.ClaimLanes {
 		require.NoError(s, st.Own(s.Context(), ownedLanes(0, st.options.Lanes)))
 	}
 	s.fetch(st)
@@ -266,19 +266,19 @@ func TestLanes_Sweep(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name, ddl string
-		table     relay.Table
+		table     event.Table
 	}{{"own", ownDDL(), ownTable()}, {"article", articleDDL, articleTable()}} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), c.ddl)
-			mine, other := relay.LaneOf("k", testLanes), relay.LaneOf("l", testLanes)
-			st := s.openLanes(c.table, relay.OwnLane{Lane: mine}, relay.OwnLane{Lane: other})
+			mine, other := event.LaneOf("k", testLanes), event.LaneOf("l", testLanes)
+			st := s.openLanes(c.table, event.OwnLane{Lane: mine}, event.OwnLane{Lane: other})
 			st.keeper.pause = 0
 			s.write("a", "b:l", "c", "d:l")
 			evs := s.fetch(st)
 			require.Len(t, evs, 4)
-			require.NoError(t, st.Own(t.Context(), []relay.OwnLane{{Lane: mine}}))
-			s.settle(st, relay.StateSent, evs[0], evs[2])
+			require.NoError(t, st.Own(t.Context(), []event.OwnLane{{Lane: mine}}))
+			s.settle(st, event.StateSent, evs[0], evs[2])
 			s.write("busy:k")
 			busy := s.fetch(st)
 			require.Equal(t, []string{"busy"}, names(busy))
@@ -298,12 +298,12 @@ func TestLanes_Sweep(t *testing.T) {
 // example, the sweep finds the row and counts it.
 func TestSweep_ForgottenGap(t *testing.T) {
 	t.Parallel()
-	for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes} {
+	for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimLanes} {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
 			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
-			st := s.open(func(o *relay.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
-			if claim == relay.ClaimLanes {
+			st := s.open(func(o *event.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
+			if claim == event.ClaimLanes {
 				require.NoError(t, st.Own(t.Context(), ownedLanes(0, testLanes)))
 			}
 			st.keeper.pause = 0
@@ -313,7 +313,7 @@ func TestSweep_ForgottenGap(t *testing.T) {
 			s.write("early:l")
 			evs := s.fetch(st)
 			require.Equal(t, []string{"early"}, names(evs))
-			s.settle(st, relay.StateSent, evs...)
+			s.settle(st, event.StateSent, evs...)
 			low, _ := st.scanner.Low()
 			require.EqualValues(t, 1, low, "the gap")
 			st.scanner.Reset(st.scanner.View().Cursor, nil) // the bug
@@ -324,7 +324,7 @@ func TestSweep_ForgottenGap(t *testing.T) {
 			until(t, "the row that was missed", func() bool {
 				found := s.fetch(st)
 				got = append(got, names(found)...)
-				s.settle(st, relay.StateSent, found...)
+				s.settle(st, event.StateSent, found...)
 				return len(got) > 0
 			})
 			require.Equal(t, []string{"late"}, got)
@@ -338,7 +338,7 @@ func TestSweep_ForgottenGap(t *testing.T) {
 func TestLanes_OthersFillGaps(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
-	st := s.openLanes(ownTable(), relay.OwnLane{Lane: relay.LaneOf("k", testLanes)})
+	st := s.openLanes(ownTable(), event.OwnLane{Lane: event.LaneOf("k", testLanes)})
 	begin := func(id, key string) pgx.Tx {
 		tx, err := s.conn().Begin(t.Context())
 		require.NoError(t, err)
@@ -348,7 +348,7 @@ func TestLanes_OthersFillGaps(t *testing.T) {
 	}
 	first, second := begin("one", "l"), begin("two", "l")
 	s.write("three")
-	s.settle(st, relay.StateSent, s.fetch(st)...)
+	s.settle(st, event.StateSent, s.fetch(st)...)
 	require.Empty(t, s.fetch(st))
 	require.Equal(t, "1", st.Low())
 	require.NoError(t, first.Commit(t.Context()))
@@ -365,7 +365,7 @@ func TestLanes_OthersFillGaps(t *testing.T) {
 func TestLanes_AllAreFree(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
-	st := s.open(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes })
+	st := s.open(func(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, testLanes })
 	reads := watchReads(st)
 	require.NoError(t, st.Own(t.Context(), ownedLanes(0, testLanes)))
 	s.fetch(st)
@@ -387,19 +387,19 @@ func TestLanes_Attempts(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	s.write("a:1")
-	lane := relay.LaneOf("1", testLanes)
-	st := s.openLanes(ownTable(), relay.OwnLane{Lane: lane})
+	lane := event.LaneOf("1", testLanes)
+	st := s.openLanes(ownTable(), event.OwnLane{Lane: lane})
 	evs := s.fetch(st)
-	s.settle(st, relay.StateFailed, evs...)
+	s.settle(st, event.StateFailed, evs...)
 	again := s.fetch(st)
 	require.Len(t, again, 1)
-	require.NoError(t, st.Own(t.Context(), []relay.OwnLane{{Lane: lane}, {Lane: (lane + 1) % testLanes}}))
+	require.NoError(t, st.Own(t.Context(), []event.OwnLane{{Lane: lane}, {Lane: (lane + 1) % testLanes}}))
 	require.Empty(t, s.fetch(st, again[0].Row))
 	for range 2 {
-		_, err := st.Settle(t.Context(), []relay.Outcome{{Row: again[0].Row, EventID: again[0].ID, From: relay.StateFailed, State: relay.StateFailed, Attempt: true, RetryAfter: time.Hour}})
+		_, err := st.Settle(t.Context(), []event.Outcome{{Row: again[0].Row, EventID: again[0].ID, From: event.StateFailed, State: event.StateFailed, Attempt: true, RetryAfter: time.Hour}})
 		require.NoError(t, err)
 	}
-	rows, err := st.List(t.Context(), relay.Filter{})
+	rows, err := st.List(t.Context(), event.Filter{})
 	require.NoError(t, err)
 	require.Equal(t, 2, rows[0].RetryCount)
 }
@@ -409,12 +409,12 @@ func TestLanes_Windows(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	fill(t, s, 30_000)
-	lane := relay.LaneOf("key-7", testLanes)
-	st := s.openLanes(ownTable(), relay.OwnLane{Lane: lane})
-	var rows []relay.RowID
+	lane := event.LaneOf("key-7", testLanes)
+	st := s.openLanes(ownTable(), event.OwnLane{Lane: lane})
+	var rows []event.RowID
 	reads := 0
 	for more := true; more; reads++ {
-		got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 500, MaxBytes: 8 << 20, Busy: rows})
+		got, err := st.Fetch(t.Context(), event.Fetch{Limit: 500, MaxBytes: 8 << 20, Busy: rows})
 		require.NoError(t, err)
 		for _, e := range got.Events {
 			rows = append(rows, e.Row)
@@ -424,7 +424,7 @@ func TestLanes_Windows(t *testing.T) {
 	require.Len(t, slices.Compact(slices.Sorted(slices.Values(rows))), len(rows))
 	var want int
 	for n := range 1000 {
-		if relay.LaneOf(fmt.Sprintf("key-%d", n), testLanes) == lane {
+		if event.LaneOf(fmt.Sprintf("key-%d", n), testLanes) == lane {
 			want += 30
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -21,8 +21,8 @@ type layout struct {
 	tagged        bool // events have a tag
 	catalog       *catalog
 	table         string // quoted
-	cols          relay.Columns
-	claim         relay.ClaimMode
+	cols          event.Columns
+	claim         event.ClaimMode
 	lanes         int32  // claim: lanes: how many there are
 	prefix        string // of event ids
 	own           bool
@@ -45,7 +45,7 @@ const maxLastError = 4000
 func (l *layout) thing() string { return "table " + l.table }
 
 func (l *layout) usage(reason, fix string) error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: l.thing(), Reason: reason, Fix: fix}
+	return &event.SetupError{Kind: event.SetupUsage, Thing: l.thing(), Reason: reason, Fix: fix}
 }
 
 func (l *layout) notice(format string, args ...any) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -20,7 +20,7 @@ import (
 // LogAccess connects on behalf of the relay's WAL reader. It is not for use by applications.
 // Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
 func LogAccess(ctx context.Context, url string) (*pgtable.Access, error) {
-	o := table.WithDefaults(relay.StoreOptions{URL: url, Relay: "tail"})
+	o := table.WithDefaults(event.StoreOptions{URL: url, Relay: "tail"})
 	p, err := pgconnect.Open(ctx, o, minVersion)
 	if err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func LogAccess(ctx context.Context, url string) (*pgtable.Access, error) {
 	}, nil
 }
 
-func describeForLog(ctx context.Context, conn *pgx.Conn, table relay.Table) (*pgtable.Table, error) {
+func describeForLog(ctx context.Context, conn *pgx.Conn, table event.Table) (*pgtable.Table, error) {
 	c, err := readCatalog(ctx, conn, table.Name, "SELECT")
 	if err != nil {
 		return nil, sqlstore.Renamed(err)
@@ -61,7 +61,7 @@ func describeForLog(ctx context.Context, conn *pgx.Conn, table relay.Table) (*pg
 }
 
 // checkDecodable refuses the types that the log does not show as a poller reads them.
-func (l *layout) checkDecodable(c relay.Columns) error {
+func (l *layout) checkDecodable(c event.Columns) error {
 	text := []string{"json", "jsonb", "text", "varchar"}
 	for name, types := range map[string][]string{c.Headers: text, c.Payload: append(text, "bytea")} {
 		if column, mapped := l.catalog.column(name); mapped && !slices.Contains(types, column.kind) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -34,13 +34,13 @@ func TestCase_C17_LongTransaction(t *testing.T) {
 		exec(t, conn, fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
 			SELECT 'e-%d-' || g, 'order', 'k' || g, 'T', '{}' FROM generate_series(1, %d) g`, round, each))
 		before := st.ReadCost()
-		got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 1000, MaxBytes: 1 << 20})
+		got, err := st.Fetch(t.Context(), event.Fetch{Limit: 1000, MaxBytes: 1 << 20})
 		polls = append(polls, st.ReadCost()-before)
 		require.NoError(t, err)
 		require.Len(t, got.Events, each, "round %d", round)
-		outs := make([]relay.Outcome, each)
+		outs := make([]event.Outcome, each)
 		for i, e := range got.Events {
-			outs[i] = relay.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: relay.StateSent}
+			outs[i] = event.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: event.StateSent}
 		}
 		lost, err := st.Settle(t.Context(), outs)
 		require.NoError(t, err)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
@@ -34,7 +34,7 @@ func newMarkTexts(l *layout) markTexts {
 		}
 	}
 	fresh := ""
-	if !l.delete && (l.claim == relay.ClaimLanes || l.claim == relay.ClaimSingle && !l.is.FailedIsNew) {
+	if !l.delete && (l.claim == event.ClaimLanes || l.claim == event.ClaimSingle && !l.is.FailedIsNew) {
 		fresh = l.freshQuery()
 	}
 	return markTexts{
@@ -75,7 +75,7 @@ func (l *layout) hasID(id string) string {
 	return l.col(l.cols.ID, "int8") + " = ANY (ARRAY[" + id + "])"
 }
 
-// asRead is the condition that a row still is as it was read. With lanes SENT needs less, see relay.Store.
+// asRead is the condition that a row still is as it was read. With lanes SENT needs less, see event.Store.
 func (l *layout) asRead(sentOnly bool) string {
 	failed, sending := l.is.Values.Failed, l.is.Values.Sending
 	if sending == "" {
@@ -85,9 +85,9 @@ func (l *layout) asRead(sentOnly bool) string {
 		" AND (o.claim IS NULL OR %s = o.claim) AND (o.tries < 0 OR %s = o.tries)",
 		l.status(), codeNew, l.is.Values.New, codeFailed, failed, sending,
 		l.col(l.ClaimColumn(), "timestamptz"), l.attempts())
-	if l.claim == relay.ClaimLanes && sentOnly {
+	if l.claim == event.ClaimLanes && sentOnly {
 		same = l.is.Unsettled
-	} else if l.claim == relay.ClaimLanes {
+	} else if l.claim == event.ClaimLanes {
 		same = fmt.Sprintf("CASE o.k WHEN %d THEN %s ELSE %s END", codeSent, l.is.Unsettled, same)
 	}
 	return l.sameEvent(same)
@@ -146,7 +146,7 @@ func (l *layout) update(sentOnly bool, topic, from, where string) string {
 func (l *layout) freshQuery() string {
 	const from = "unnest($1::int8[], $2::text[], $3::int4[], $4::int4[], $5::int8[]) o(id, event, topic, part, off)"
 	as := l.is.Pending
-	if l.claim == relay.ClaimLanes {
+	if l.claim == event.ClaimLanes {
 		as = l.is.Unsettled
 	}
 	return l.update(true, "($6::text[])[o.topic]", from, l.sameEvent(as))
@@ -173,7 +173,7 @@ func (l *layout) never() string {
 // product's own table is by the index of due rows.
 func (l *layout) backAt() string {
 	switch {
-	case l.own && l.claim == relay.ClaimRows:
+	case l.own && l.claim == event.ClaimRows:
 		return "clock_timestamp()"
 	case l.own:
 		return "NULL"

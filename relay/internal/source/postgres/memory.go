@@ -3,7 +3,7 @@ package postgres
 import (
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -14,7 +14,7 @@ type memory struct{ *sqlstore.Retries }
 
 // forget drops the rows above a cursor: their ids are given to other events.
 func (m *memory) forget(cursor int64) {
-	m.Forget(func(id relay.RowID) bool { return pgscan.ParseID(id) > cursor })
+	m.Forget(func(id event.RowID) bool { return pgscan.ParseID(id) > cursor })
 }
 
 // apply makes records say what the status column would.

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table"
 )
 
@@ -21,11 +21,11 @@ type meteredStore struct {
 	meter *pageMeter
 }
 
-func (s *space) openMetered(change ...func(*relay.StoreOptions)) meteredStore {
+func (s *space) openMetered(change ...func(*event.StoreOptions)) meteredStore {
 	s.Helper()
 	meter := &pageMeter{t: s.TB, schema: s.schema}
 	var driver *tableDriver
-	st, err := table.OpenPlain(s.Context(), func(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+	st, err := table.OpenPlain(s.Context(), func(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 		d, err := TableAccess(ctx, o)
 		if driver, _ = d.(*tableDriver); driver != nil {
 			driver.config.Tracer = meter

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/locksession"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
 )
@@ -99,7 +99,7 @@ func (s *tableDriver) checkOwnSession(ctx context.Context, conn *pgx.Conn) error
 		return fmt.Errorf("check the pooler's mode: %w", err)
 	}
 	if before == other || before != after {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: "has pool_mode=session, but the pooler shares sessions between clients",
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url", Reason: "has pool_mode=session, but the pooler shares sessions between clients",
 			Fix: "remove that parameter\nor switch the pooler to session mode"}
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -25,7 +25,7 @@ func TestPartitions_ReadsAndMarksSkipClosedPartitions(t *testing.T) {
 		exec(t, conn, "UPDATE outbox_events SET status = 'SENT'")
 		exec(t, conn, "SELECT setval(pg_get_serial_sequence('outbox_events', 'id'), $1)", start)
 		fill(t, s, 100)
-		st := s.open(func(o *relay.StoreOptions) { o.Table = ownTable() })
+		st := s.open(func(o *event.StoreOptions) { o.Table = ownTable() })
 		for range 2 { // without statistics, then with them
 			for query, args := range map[string][]any{
 				st.reader.sql.forward: {start, 2000, 1 << 20, 2000},

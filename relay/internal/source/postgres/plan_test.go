@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -42,7 +42,7 @@ func TestCase_C17_Plans(t *testing.T) {
 	eachServer(t, func(t *testing.T, url string) {
 		for _, c := range []struct {
 			name, ddl string
-			table     relay.Table
+			table     event.Table
 		}{
 			{"own", ownDDL(), ownTable()},
 			{"article", articleDDL, articleTable()},
@@ -73,9 +73,9 @@ func TestCase_C17_Plans(t *testing.T) {
 
 // requireFewPages runs each statement of the hot path, in a store and so in sessions of its own, on the table that
 // TestCase_C17_Plans has filled.
-func requireFewPages(t *testing.T, s *space, table relay.Table) {
+func requireFewPages(t *testing.T, s *space, table event.Table) {
 	t.Helper()
-	st := s.open(func(o *relay.StoreOptions) { o.Table = table })
+	st := s.open(func(o *event.StoreOptions) { o.Table = table })
 	q, none := st.reader.sql, []string{}
 	laned := *st.layout
 	laned.lanes = testLanes
@@ -156,10 +156,10 @@ func TestCase_C17_BacklogOfOneCommit(t *testing.T) {
 }
 
 // sentTo are outcomes of the events n1, n2, … in rows whose ids follow one another.
-func sentTo(topic string, from int64, n int) []relay.Outcome {
-	outs := make([]relay.Outcome, n)
+func sentTo(topic string, from int64, n int) []event.Outcome {
+	outs := make([]event.Outcome, n)
 	for i := range outs {
-		outs[i] = relay.Outcome{Row: pgscan.RowID(from + int64(i)), EventID: fmt.Sprint("n", i+1), From: relay.StateNew, State: relay.StateSent, Receipt: relay.Receipt{Topic: topic, Offset: int64(i)}}
+		outs[i] = event.Outcome{Row: pgscan.RowID(from + int64(i)), EventID: fmt.Sprint("n", i+1), From: event.StateNew, State: event.StateSent, Receipt: event.Receipt{Topic: topic, Offset: int64(i)}}
 	}
 	return outs
 }
@@ -167,7 +167,7 @@ func sentTo(topic string, from int64, n int) []relay.Outcome {
 // TestSettle_HeapOnly: marking an event of the product's own table as sent changes no index.
 func TestSettle_HeapOnly(t *testing.T) {
 	t.Parallel()
-	for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes} {
+	for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimLanes} {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
 			heapOnly(t, claim)
@@ -175,11 +175,11 @@ func TestSettle_HeapOnly(t *testing.T) {
 	}
 }
 
-func heapOnly(t *testing.T, claim relay.ClaimMode) {
+func heapOnly(t *testing.T, claim event.ClaimMode) {
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	fill(t, s, 10_000)
-	st := s.open(func(o *relay.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
-	if claim == relay.ClaimLanes {
+	st := s.open(func(o *event.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
+	if claim == event.ClaimLanes {
 		require.NoError(t, st.Own(t.Context(), ownedLanes(0, testLanes)))
 	}
 	drain(t, st, 10_000, 1000)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const (
@@ -65,7 +65,7 @@ func (s *tableDriver) evaluatePolicies(ctx context.Context, state *policyState) 
 	l := *s.layout
 	l.warnings = nil // the check appends to them
 	err := s.db.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error { return l.checkPolicies(ctx, conn, true) })
-	if setup := relay.AsSetup(err); setup != nil { // not passed on as such: the relay has to keep running
+	if setup := event.AsSetup(err); setup != nil { // not passed on as such: the relay has to keep running
 		state.denied, state.expires = fmt.Errorf("%s: %s; %s", setup.Thing, setup.Reason, setup.Fix), time.Now().Add(deniedPolicyAge)
 		return nil
 	}

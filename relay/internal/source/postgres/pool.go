@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 )
@@ -25,7 +25,7 @@ type connections struct {
 
 // settings are what every session of the store has. Every statement of the hot path goes row by row along an
 // index, or from a list of ids to an index; any other plan could only come from wrong statistics.
-func settings(o relay.StoreOptions) [][2]string {
+func settings(o event.StoreOptions) [][2]string {
 	return [][2]string{
 		{"statement_timeout", strconv.FormatInt(o.StatementTimeout.Milliseconds(), 10)},
 		{"enable_seqscan", "off"},
@@ -39,7 +39,7 @@ func settings(o relay.StoreOptions) [][2]string {
 
 // openDB returns a store's access to its pool. A direct session keeps its settings and its prepared statements; behind
 // a pooler nothing may outlive a transaction.
-func openDB(ctx context.Context, base *pgx.ConnConfig, o relay.StoreOptions, pooled bool, charset *pgtable.Charset) (*db, error) {
+func openDB(ctx context.Context, base *pgx.ConnConfig, o event.StoreOptions, pooled bool, charset *pgtable.Charset) (*db, error) {
 	d := &db{pooled: pooled, settings: settings(o), charset: charset, patience: o.StatementTimeout + grace}
 	config, err := pgxpool.ParseConfig("")
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -17,9 +17,9 @@ func insertSeries(prefix string, n int, status string) string {
 }
 
 // resume opens a store whose lanes, if it has any, start at low.
-func (s *space) resume(table relay.Table, claim relay.ClaimMode, low string) *testStore {
-	if claim != relay.ClaimLanes {
-		return s.open(func(o *relay.StoreOptions) { o.Table, o.Claim = table, claim })
+func (s *space) resume(table event.Table, claim event.ClaimMode, low string) *testStore {
+	if claim != event.ClaimLanes {
+		return s.open(func(o *event.StoreOptions) { o.Table, o.Claim = table, claim })
 	}
 	lanes := ownedLanes(0, testLanes)
 	for i := range lanes {
@@ -42,11 +42,11 @@ func TestPosition_ReplacedRowsComeInOrder(t *testing.T) {
 		{"same rows restored", remove + insertSeries("e", 4, "NEW"), "", []string{"e1", "e2", "e3", "e4"}},
 		{"marks lost", "UPDATE outbox_events SET status = 'NEW' WHERE id > 1;" + insertSeries("n", 1, "NEW"), "", []string{"e2", "e3", "n1"}},
 	}
-	for _, claim := range []relay.ClaimMode{relay.ClaimLanes, relay.ClaimSingle, relay.ClaimRows} {
+	for _, claim := range []event.ClaimMode{event.ClaimLanes, event.ClaimSingle, event.ClaimRows} {
 		for _, when := range []string{"stopped", "running", "running on a mapped table"} {
 			for _, c := range changes {
 				t.Run(fmt.Sprint(claim, "/", when, "/", c.name), func(t *testing.T) {
-					if claim != relay.ClaimLanes && c.name != changes[0].name {
+					if claim != event.ClaimLanes && c.name != changes[0].name {
 						tier.Full(t)
 					}
 					t.Parallel()
@@ -57,7 +57,7 @@ func TestPosition_ReplacedRowsComeInOrder(t *testing.T) {
 					s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ddl)
 					exec(t, s.conn(), insertSeries("e", 3, "NEW"))
 					st := s.resume(table, claim, "")
-					s.settle(st, relay.StateSent, s.fetch(st)...)
+					s.settle(st, event.StateSent, s.fetch(st)...)
 					low := st.Low()
 					if when == "stopped" {
 						require.NoError(t, st.Close())
@@ -89,15 +89,15 @@ func TestPosition_RowFarBelowIsCountedAndRescanned(t *testing.T) {
 	require.NoError(t, st.Rescan(t.Context()))
 	require.Equal(t, []string{"e2"}, names(s.fetch(st)))
 
-	command := s.open(func(o *relay.StoreOptions) { o.ReadOnly = true })
-	var counts relay.Counts
+	command := s.open(func(o *event.StoreOptions) { o.ReadOnly = true })
+	var counts event.Counts
 	until(t, "a count that searchTime did not cut short", func() bool {
 		var err error
 		counts, err = command.Counts(t.Context(), 10_000)
 		require.NoError(t, err)
 		return counts.New.Exact
 	})
-	require.Equal(t, relay.Count{Value: 1, Exact: true}, counts.New)
+	require.Equal(t, event.Count{Value: 1, Exact: true}, counts.New)
 	require.Positive(t, counts.OldestPendingAge)
 }
 
@@ -111,9 +111,9 @@ func TestPosition_CountOfALongHistoryIsALowerBound(t *testing.T) {
 	require.NoError(t, st.Close()) // saves the position
 	exec(t, s.conn(), "UPDATE outbox_events SET status = 'NEW' WHERE id = 2")
 
-	counts, err := s.open(func(o *relay.StoreOptions) { o.ReadOnly = true }).Counts(t.Context(), 10_000)
+	counts, err := s.open(func(o *event.StoreOptions) { o.ReadOnly = true }).Counts(t.Context(), 10_000)
 	require.NoError(t, err)
-	require.Equal(t, relay.Count{}, counts.New, "0, and not exact")
+	require.Equal(t, event.Count{}, counts.New, "0, and not exact")
 }
 
 func TestPosition_ExplicitIDAheadOfTheSequence(t *testing.T) {
@@ -122,13 +122,13 @@ func TestPosition_ExplicitIDAheadOfTheSequence(t *testing.T) {
 	exec(t, s.conn(), `INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type)
 		OVERRIDING SYSTEM VALUE VALUES (9000000, 'far', 'order', 'l', 'T')`)
 	st := s.open()
-	s.settle(st, relay.StateSent, s.fetch(st)...)
+	s.settle(st, event.StateSent, s.fetch(st)...)
 	st.keeper.stop()
 	for _, prefix := range []string{"a", "b"} {
 		exec(t, s.conn(), insertSeries(prefix, 2, "NEW"))
 		require.False(t, st.keeper.restarted(t.Context()))
 		evs := s.fetch(st)
 		require.Equal(t, []string{prefix + "1", prefix + "2"}, names(evs))
-		s.settle(st, relay.StateSent, evs...)
+		s.settle(st, event.StateSent, evs...)
 	}
 }

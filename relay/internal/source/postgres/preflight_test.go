@@ -9,20 +9,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // options are those of a store on the space's own table.
-func (s *space) options(change ...func(*relay.StoreOptions)) relay.StoreOptions {
-	o := relay.StoreOptions{URL: s.url, Name: "test", Relay: "relay-1", Table: ownTable()}
+func (s *space) options(change ...func(*event.StoreOptions)) event.StoreOptions {
+	o := event.StoreOptions{URL: s.url, Name: "test", Relay: "relay-1", Table: ownTable()}
 	for _, f := range change {
 		f(&o)
 	}
 	return o
 }
 
-func (s *space) open(change ...func(*relay.StoreOptions)) *testStore {
+func (s *space) open(change ...func(*event.StoreOptions)) *testStore {
 	s.Helper()
 	st, err := openWithDriver(s.Context(), s.options(change...))
 	require.NoError(s, err)
@@ -31,14 +31,14 @@ func (s *space) open(change ...func(*relay.StoreOptions)) *testStore {
 }
 
 // refused opens a store that must be refused, and returns why.
-func refused(t testing.TB, o relay.StoreOptions) *relay.SetupError {
+func refused(t testing.TB, o event.StoreOptions) *event.SetupError {
 	t.Helper()
 	st, err := openWithDriver(t.Context(), o)
 	if err == nil {
 		_ = st.Close()
 	}
 	require.Error(t, err)
-	setup := relay.AsSetup(err)
+	setup := event.AsSetup(err)
 	require.NotNil(t, setup, "not an error for a person: %v", err)
 	require.NotEmpty(t, setup.Thing)
 	require.NotEmpty(t, setup.Reason)
@@ -81,13 +81,13 @@ func TestOpen_Rights(t *testing.T) {
 				t.Parallel()
 				s := newSpace(t, server, ownDDL())
 				role, as := s.role("pw", c.grants...)
-				e := refused(t, s.options(func(o *relay.StoreOptions) {
+				e := refused(t, s.options(func(o *event.StoreOptions) {
 					o.URL = as
 					if c.delete {
 						o.Table.AfterSend = "delete"
 					}
 				}))
-				require.Equal(t, relay.SetupPermission, e.Kind)
+				require.Equal(t, event.SetupPermission, e.Kind)
 				require.Contains(t, e.Fix, c.fix)
 				require.Contains(t, e.Fix, `"`+s.schema+`"."outbox_events"`)
 				require.Contains(t, e.Fix, role)
@@ -97,9 +97,9 @@ func TestOpen_Rights(t *testing.T) {
 			t.Parallel()
 			s := newSpace(t, server, ownDDL())
 			_, as := s.role("pw", "GRANT SELECT, UPDATE ON outbox_events TO ROLE")
-			st := s.open(func(o *relay.StoreOptions) { o.URL = as })
+			st := s.open(func(o *event.StoreOptions) { o.URL = as })
 			require.NotEmpty(t, st.Notices())
-			_, err := st.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
+			_, err := st.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1})
 			require.NoError(t, err, "without the cursor's table the store reads from the beginning")
 		})
 		t.Run("the schema", func(t *testing.T) {
@@ -107,8 +107,8 @@ func TestOpen_Rights(t *testing.T) {
 			s := newSpace(t, server, ownDDL())
 			other := newSpace(t, server, "SELECT 1")
 			_, as := other.role("pw")
-			e := refused(t, s.options(func(o *relay.StoreOptions) { o.URL, o.Table.Name = as, s.schema+".outbox_events" }))
-			require.Equal(t, relay.SetupPermission, e.Kind)
+			e := refused(t, s.options(func(o *event.StoreOptions) { o.URL, o.Table.Name = as, s.schema+".outbox_events" }))
+			require.Equal(t, event.SetupPermission, e.Kind)
 			require.Contains(t, e.Fix, "GRANT USAGE ON SCHEMA")
 		})
 	})
@@ -119,36 +119,36 @@ func TestOpen_Table(t *testing.T) {
 	server := testdb.Required(t, "POSTRIDER_TEST_POSTGRES")
 	for name, c := range map[string]struct {
 		ddl    string
-		change func(*relay.StoreOptions)
-		kind   relay.SetupKind
+		change func(*event.StoreOptions)
+		kind   event.SetupKind
 		want   []string
 	}{
-		"missing table": {"CREATE TABLE my_outbox (id int)", nil, relay.SetupNotFound, []string{"does not exist", "my_outbox", "postrider schema apply"}},
-		"missing column": {"ALTER TABLE outbox_events DROP COLUMN retry_count", nil, relay.SetupUsage,
+		"missing table": {"CREATE TABLE my_outbox (id int)", nil, event.SetupNotFound, []string{"does not exist", "my_outbox", "postrider schema apply"}},
+		"missing column": {"ALTER TABLE outbox_events DROP COLUMN retry_count", nil, event.SetupUsage,
 			[]string{"retry_count", "outbox.columns.retry_count", "event_id"}},
-		"missing columns": {"ALTER TABLE outbox_events DROP COLUMN topic, DROP COLUMN last_error", nil, relay.SetupUsage,
+		"missing columns": {"ALTER TABLE outbox_events DROP COLUMN topic, DROP COLUMN last_error", nil, event.SetupUsage,
 			[]string{`has no column "topic" for topic, "last_error" for last_error (it has `, `set outbox.columns.topic, outbox.columns.last_error; use "-"`}},
-		"no next_retry_at": {"ALTER TABLE outbox_events DROP COLUMN next_retry_at", func(o *relay.StoreOptions) { o.Table.Columns.NextRetryAt = "next_retry_at?" },
-			relay.SetupUsage, []string{"next retry time", "app.OpenStore"}},
-		"time type": {"ALTER TABLE outbox_events DROP COLUMN sent_at, ADD COLUMN sent_at date", nil, relay.SetupUsage, []string{"sent_at", "date", "app.OpenStore"}},
-		"uuid ids": {"ALTER TABLE outbox_events DROP COLUMN id; ALTER TABLE outbox_events ADD COLUMN id uuid", nil, relay.SetupUsage,
+		"no next_retry_at": {"ALTER TABLE outbox_events DROP COLUMN next_retry_at", func(o *event.StoreOptions) { o.Table.Columns.NextRetryAt = "next_retry_at?" },
+			event.SetupUsage, []string{"next retry time", "app.OpenStore"}},
+		"time type": {"ALTER TABLE outbox_events DROP COLUMN sent_at, ADD COLUMN sent_at date", nil, event.SetupUsage, []string{"sent_at", "date", "app.OpenStore"}},
+		"uuid ids": {"ALTER TABLE outbox_events DROP COLUMN id; ALTER TABLE outbox_events ADD COLUMN id uuid", nil, event.SetupUsage,
 			[]string{"uuid", "order", "app.OpenStore"}},
-		"no index on id":          {"ALTER TABLE outbox_events DROP CONSTRAINT outbox_events_pkey", nil, relay.SetupUsage, []string{"no index", "CREATE UNIQUE INDEX"}},
-		"no index of failed rows": {"DROP INDEX outbox_events_retry_idx", nil, relay.SetupUsage, []string{"next_retry_at", "schema apply"}},
-		"state against a CHECK": {"ALTER TABLE outbox_events ADD CHECK (status IN ('NEW', 'SENDING', 'SENT', 'FAILED', 'DEAD'))", func(o *relay.StoreOptions) { o.Table.States.Dead = "PARKED" }, relay.SetupUsage,
+		"no index on id":          {"ALTER TABLE outbox_events DROP CONSTRAINT outbox_events_pkey", nil, event.SetupUsage, []string{"no index", "CREATE UNIQUE INDEX"}},
+		"no index of failed rows": {"DROP INDEX outbox_events_retry_idx", nil, event.SetupUsage, []string{"next_retry_at", "schema apply"}},
+		"state against a CHECK": {"ALTER TABLE outbox_events ADD CHECK (status IN ('NEW', 'SENDING', 'SENT', 'FAILED', 'DEAD'))", func(o *event.StoreOptions) { o.Table.States.Dead = "PARKED" }, event.SetupUsage,
 			[]string{`"PARKED"`, "CHECK", "outbox.states.dead"}},
-		"state too long": {"ALTER TABLE outbox_events ALTER status TYPE varchar(16)", func(o *relay.StoreOptions) { o.Table.States.Failed = "FAILED_AND_TRIED_AGAIN" },
-			relay.SetupUsage, []string{"too long", "outbox.states.failed"}},
+		"state too long": {"ALTER TABLE outbox_events ALTER status TYPE varchar(16)", func(o *event.StoreOptions) { o.Table.States.Failed = "FAILED_AND_TRIED_AGAIN" },
+			event.SetupUsage, []string{"too long", "outbox.states.failed"}},
 		"state of no enum": {"CREATE TYPE st AS ENUM ('NEW', 'SENT', 'FAILED');" +
-			"ALTER TABLE outbox_events ALTER status DROP DEFAULT, ALTER status TYPE st USING status::st", nil, relay.SetupUsage, []string{`"DEAD"`, "NEW, SENT, FAILED"}},
-		"no word for claims": {"SELECT 1", func(o *relay.StoreOptions) { o.Claim, o.Table.States.Sending = relay.ClaimRows, "" }, relay.SetupUsage,
+			"ALTER TABLE outbox_events ALTER status DROP DEFAULT, ALTER status TYPE st USING status::st", nil, event.SetupUsage, []string{`"DEAD"`, "NEW, SENT, FAILED"}},
+		"no word for claims": {"SELECT 1", func(o *event.StoreOptions) { o.Claim, o.Table.States.Sending = event.ClaimRows, "" }, event.SetupUsage,
 			[]string{"outbox.states.sending"}},
-		"no status":     {"SELECT 1", func(o *relay.StoreOptions) { o.Table.Columns.Status = "" }, relay.SetupUsage, []string{"no status column", "sent_at", "app.OpenStore"}},
-		"a view":        {"CREATE VIEW v AS SELECT * FROM outbox_events", func(o *relay.StoreOptions) { o.Table.Name = "v" }, relay.SetupUsage, []string{"not a table"}},
-		"a broken name": {"SELECT 1", func(o *relay.StoreOptions) { o.Table.Name = `a."b` }, relay.SetupUsage, []string{"outbox.table"}},
-		"unknown zone": {"ALTER TABLE outbox_events ALTER created_at TYPE timestamp", func(o *relay.StoreOptions) { o.Table.TimeZone = "Mars/Olympus" }, relay.SetupUsage,
+		"no status":     {"SELECT 1", func(o *event.StoreOptions) { o.Table.Columns.Status = "" }, event.SetupUsage, []string{"no status column", "sent_at", "app.OpenStore"}},
+		"a view":        {"CREATE VIEW v AS SELECT * FROM outbox_events", func(o *event.StoreOptions) { o.Table.Name = "v" }, event.SetupUsage, []string{"not a table"}},
+		"a broken name": {"SELECT 1", func(o *event.StoreOptions) { o.Table.Name = `a."b` }, event.SetupUsage, []string{"outbox.table"}},
+		"unknown zone": {"ALTER TABLE outbox_events ALTER created_at TYPE timestamp", func(o *event.StoreOptions) { o.Table.TimeZone = "Mars/Olympus" }, event.SetupUsage,
 			[]string{"Mars/Olympus", "outbox.time_zone"}},
-		"ids from nowhere": {"ALTER TABLE outbox_events ALTER id DROP IDENTITY", nil, relay.SetupUsage, []string{"sequence", "CREATE INDEX"}},
+		"ids from nowhere": {"ALTER TABLE outbox_events ALTER id DROP IDENTITY", nil, event.SetupUsage, []string{"sequence", "CREATE INDEX"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -174,11 +174,11 @@ func TestOpen_Server(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, server string) {
 		s := newSpace(t, server, ownDDL())
-		with := func(change func(*url.URL)) relay.StoreOptions {
+		with := func(change func(*url.URL)) event.StoreOptions {
 			u, err := url.Parse(s.url)
 			require.NoError(t, err)
 			change(u)
-			return s.options(func(o *relay.StoreOptions) { o.URL = u.String() })
+			return s.options(func(o *event.StoreOptions) { o.URL = u.String() })
 		}
 		query := func(name, value string) func(*url.URL) {
 			return func(u *url.URL) {
@@ -188,26 +188,26 @@ func TestOpen_Server(t *testing.T) {
 			}
 		}
 		e := refused(t, with(func(u *url.URL) { u.Host = "127.0.0.1:1" }))
-		require.Equal(t, relay.SetupUnreachable, e.Kind)
+		require.Equal(t, event.SetupUnreachable, e.Kind)
 		require.Contains(t, e.Error(), "127.0.0.1:1")
 		e = refused(t, with(func(u *url.URL) { u.Host = "no-such-host..invalid:5432" }))
-		require.Equal(t, relay.SetupUnreachable, e.Kind)
+		require.Equal(t, event.SetupUnreachable, e.Kind)
 		require.Contains(t, e.Error(), "no-such-host..invalid")
 		e = refused(t, with(func(u *url.URL) { u.Path = "/no_such_database" }))
-		require.Equal(t, relay.SetupNotFound, e.Kind)
+		require.Equal(t, event.SetupNotFound, e.Kind)
 		require.Contains(t, e.Error(), "no_such_database")
 		e = refused(t, with(query("sslmode", "require")))
-		require.Equal(t, relay.SetupUsage, e.Kind)
+		require.Equal(t, event.SetupUsage, e.Kind)
 		require.Contains(t, e.Error(), "TLS")
 		require.Contains(t, e.Error(), "sslmode=disable")
 		for name, value := range map[string]string{"sslmod": "verify-full", "statement_timeout": "soon"} {
 			e = refused(t, with(query(name, value)))
-			require.Equal(t, relay.SetupUsage, e.Kind, "waiting does not help")
+			require.Equal(t, event.SetupUsage, e.Kind, "waiting does not help")
 			require.Contains(t, e.Error(), name)
 			require.Contains(t, e.Error(), "database.url")
 		}
 		e = refused(t, with(query("default_transaction_read_only", "on")))
-		require.Equal(t, relay.SetupUsage, e.Kind)
+		require.Equal(t, event.SetupUsage, e.Kind)
 		require.Contains(t, e.Error(), "read-only")
 	})
 	replica := (&layout{catalog: &catalog{recovery: true, kind: "r"}}).checkServer()
@@ -223,7 +223,7 @@ func TestCase_F01_Password(t *testing.T) {
 	server := testdb.Required(t, "POSTRIDER_TEST_POSTGRES")
 	s := newSpace(t, server, ownDDL())
 	role, as := s.role(secret, "GRANT SELECT, UPDATE ON outbox_events TO ROLE")
-	st := s.open(func(o *relay.StoreOptions) { o.URL = as })
+	st := s.open(func(o *event.StoreOptions) { o.URL = as })
 	for _, n := range st.Notices() {
 		require.NotContains(t, n, secret)
 	}
@@ -231,8 +231,8 @@ func TestCase_F01_Password(t *testing.T) {
 	u, err := url.Parse(as)
 	require.NoError(t, err)
 	u.User = url.UserPassword(role, secret+"wrong")
-	e := refused(t, s.options(func(o *relay.StoreOptions) { o.URL = u.String() }))
-	require.Equal(t, relay.SetupPermission, e.Kind)
+	e := refused(t, s.options(func(o *event.StoreOptions) { o.URL = u.String() }))
+	require.Equal(t, event.SetupPermission, e.Kind)
 	require.Contains(t, e.Error(), role)
 	require.Contains(t, e.Error(), "password")
 	require.NotContains(t, fmt.Sprintf("%v %+v %v", e, e.Err, e.Unwrap()), secret)
@@ -245,14 +245,14 @@ func TestCase_F01_Password(t *testing.T) {
 		"postgres://" + role + ":12%zz34@" + u.Host + u.Path,
 		"postgres://" + role + ":12>34@" + u.Host + u.Path,
 	} {
-		e := refused(t, s.options(func(o *relay.StoreOptions) { o.URL = bad }))
-		require.Equal(t, relay.SetupUsage, e.Kind)
+		e := refused(t, s.options(func(o *event.StoreOptions) { o.URL = bad }))
+		require.Equal(t, event.SetupUsage, e.Kind)
 		require.Contains(t, e.Error(), "must be percent-encoded")
 		for _, part := range []string{secret, "12", "34", role} {
 			require.NotContains(t, fmt.Sprintf("%v %+v", e, e.Err), part)
 		}
 	}
-	e = refused(t, s.options(func(o *relay.StoreOptions) { o.URL = "host=127.0.0.1 port=zzz password=" + secret }))
+	e = refused(t, s.options(func(o *event.StoreOptions) { o.URL = "host=127.0.0.1 port=zzz password=" + secret }))
 	require.NotContains(t, fmt.Sprintf("%v %+v", e, e.Err), secret)
 }
 
@@ -262,15 +262,15 @@ func TestCase_C12_Pooler(t *testing.T) {
 	t.Parallel()
 	pooler := testdb.Required(t, "POSTRIDER_TEST_PGBOUNCER")
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
-	through := func(o *relay.StoreOptions) { o.URL, o.Table.Name = pooler, s.schema+".outbox_events" }
+	through := func(o *event.StoreOptions) { o.URL, o.Table.Name = pooler, s.schema+".outbox_events" }
 	e := refused(t, s.options(through))
-	require.Equal(t, relay.SetupUsage, e.Kind)
+	require.Equal(t, event.SetupUsage, e.Kind)
 	require.Contains(t, e.Error(), "pooler")
 	require.Contains(t, e.Error(), "connect directly")
 	require.Contains(t, e.Error(), "claim: lanes")
 
-	for _, claim := range []relay.ClaimMode{relay.ClaimRows, relay.ClaimLanes} {
-		st := s.open(through, func(o *relay.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
+	for _, claim := range []event.ClaimMode{event.ClaimRows, event.ClaimLanes} {
+		st := s.open(through, func(o *event.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
 		require.Contains(t, strings.Join(st.Notices(), "\n"), "pooler", claim)
 		require.Contains(t, strings.Join(st.Warnings(), "\n"), "stop all relays before changing either", claim)
 	}
@@ -292,20 +292,20 @@ func TestOpen_Surroundings(t *testing.T) {
 			_, err := writer.Exec(t.Context(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload) VALUES ($1, 'order', 'k', 'T', '{}')`, id)
 			require.NoError(t, err)
 		}
-		st := s.open(func(o *relay.StoreOptions) { o.URL, o.Table = as, articleTable() })
+		st := s.open(func(o *event.StoreOptions) { o.URL, o.Table = as, articleTable() })
 		var timeout int64
 		require.NoError(t, st.query(t.Context(), "SELECT setting::int8 FROM pg_settings WHERE name = 'statement_timeout'", nil, &timeout))
 		require.Equal(t, st.options.StatementTimeout.Milliseconds(), timeout)
 		for i := range 20 {
 			write(fmt.Sprint("e", i))
-			got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 10, MaxBytes: 1 << 20})
+			got, err := st.Fetch(t.Context(), event.Fetch{Limit: 10, MaxBytes: 1 << 20})
 			require.NoError(t, err)
 			require.Len(t, got.Events, 1)
 			e := got.Events[0]
 			require.Less(t, e.Age, time.Minute)
 			require.WithinDuration(t, time.Now(), e.CreatedAt, time.Minute)
-			o := relay.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: relay.StateFailed, Attempt: true, RetryAfter: time.Hour}
-			lost, err := st.Settle(t.Context(), []relay.Outcome{o})
+			o := event.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: event.StateFailed, Attempt: true, RetryAfter: time.Hour}
+			lost, err := st.Settle(t.Context(), []event.Outcome{o})
 			require.NoError(t, err)
 			require.Empty(t, lost)
 		}
@@ -321,7 +321,7 @@ func TestOpen_Notices(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
 	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, created_at) VALUES ('e', 'o', 'k', 'T', '{}', now() + interval '8 hours')`)
-	all := strings.Join(s.open(func(o *relay.StoreOptions) { o.Table = articleTable() }).Notices(), "\n")
+	all := strings.Join(s.open(func(o *event.StoreOptions) { o.Table = articleTable() }).Notices(), "\n")
 	for _, want := range []string{"jsonb", "updated_at", "kafka_offset", "cursor", "time_zone", "without a time zone"} {
 		require.Contains(t, all, want)
 	}

@@ -7,15 +7,15 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
 	"github.com/postrider/postrider/relay/internal/source/table"
 )
 
 // OpenDB connects to database.url for work on tables rather than events. Why there is no connection it
-// says in Open's words, as a *relay.SetupError; a context that ended is returned as it is.
+// says in Open's words, as a *event.SetupError; a context that ended is returned as it is.
 func OpenDB(ctx context.Context, url string) (*sql.DB, error) {
-	o := table.WithDefaults(relay.StoreOptions{URL: url, Relay: "schema"})
+	o := table.WithDefaults(event.StoreOptions{URL: url, Relay: "schema"})
 	p, err := pgconnect.Open(ctx, o, 0) // the inbox works on older servers
 	if err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 )
 
@@ -51,7 +51,7 @@ func (p *pace) ran(now time.Time, took time.Duration) { p.next = now.Add(max(p.e
 
 func newReader(d *db, l *layout, c *clock) *reader {
 	r := &reader{db: d, layout: l, sql: newStatements(l, false), types: pgtype.NewMap(), clock: c, swell: 1}
-	if l.claim == relay.ClaimLanes {
+	if l.claim == event.ClaimLanes {
 		r.laned = newStatements(l, true)
 	}
 	r.reclaim.every = 250 * time.Millisecond
@@ -198,7 +198,7 @@ func (r *reader) askForward(q pgscan.Request, weighed int64) (text string, args 
 }
 
 func (r *reader) decoder(q pgscan.Request) *decoder {
-	return &decoder{tagged: r.layout.tagged, scans: r.layout.claim == relay.ClaimRows, budget: q.MaxBytes, types: r.types, now: r.clock.now()}
+	return &decoder{tagged: r.layout.tagged, scans: r.layout.claim == event.ClaimRows, budget: q.MaxBytes, types: r.types, now: r.clock.now()}
 }
 
 // weigh learns from how many rows had to be dropped or could have come.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestRead_AnEmptyOneIsNotPlannedAgainAndLeavesOutTheRetries(t *testing.T) {
@@ -20,7 +20,7 @@ func TestRead_AnEmptyOneIsNotPlannedAgainAndLeavesOutTheRetries(t *testing.T) {
 		}
 		fill(t, s, 20_000)
 		exec(t, conn, "UPDATE outbox_events SET status = 'SENT', sent_at = now(); ANALYZE outbox_events")
-		st := s.open(func(o *relay.StoreOptions) { o.Table = ownTable() })
+		st := s.open(func(o *event.StoreOptions) { o.Table = ownTable() })
 		require.Empty(t, s.fetch(st))
 		st.keeper.stop()
 		st.db.pool.Reset() // All that follows runs in one new session.

@@ -9,8 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 )
 
@@ -38,7 +37,7 @@ func (s *tableDriver) markTx(ctx context.Context, h *hazards, marks ...stmt) err
 }
 
 // rejection returns nil for errors that concern the server or the whole table.
-func (s *tableDriver) rejection(ctx context.Context, outs []relay.Outcome, err error) *markerr.RejectedError {
+func (s *tableDriver) rejection(ctx context.Context, outs []event.Outcome, err error) *event.RejectedError {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) || pg.SeverityUnlocalized != "ERROR" || len(pg.Code) != 5 {
 		return nil
@@ -55,13 +54,13 @@ func (s *tableDriver) rejection(ctx context.Context, outs []relay.Outcome, err e
 			return nil
 		}
 		if len(locked) > 0 {
-			return &markerr.RejectedError{Err: markerr.ErrLocked, Rows: rowNames(locked)}
+			return &event.RejectedError{Err: event.ErrLocked, Rows: rowNames(locked)}
 		}
 	}
-	return &markerr.RejectedError{Err: err, Denied: pg.Code == "42501"}
+	return &event.RejectedError{Err: err, Denied: pg.Code == "42501"}
 }
 
-func (s *tableDriver) lockedRows(ctx context.Context, outs []relay.Outcome) ([]int64, error) {
+func (s *tableDriver) lockedRows(ctx context.Context, outs []event.Outcome) ([]int64, error) {
 	lock := "NO KEY UPDATE"
 	if s.layout.delete {
 		lock = "UPDATE"
@@ -75,17 +74,17 @@ func (l *layout) visibleQuery() string {
 
 // ineffective returns the rows whose mark a trigger, rule or policy has skipped or undone. It runs after the commit, and
 // so sees the work of deferred triggers. written are the sorted ids that the statements reported as changed.
-func (s *tableDriver) ineffective(ctx context.Context, outs []relay.Outcome, written []int64, h hazards) (ids []int64, err error) {
+func (s *tableDriver) ineffective(ctx context.Context, outs []event.Outcome, written []int64, h hazards) (ids []int64, err error) {
 	l := s.layout
-	var sent, others, missed []relay.Outcome
+	var sent, others, missed []event.Outcome
 	for _, o := range outs {
 		switch {
 		case !hasID(written, pgscan.ParseID(o.Row)):
 			missed = append(missed, o)
 		case !h.triggers:
-		case o.State == relay.StateSent:
+		case o.State == event.StateSent:
 			sent = append(sent, o)
-		case o.State != relay.StateNew && l.cols.Status != "":
+		case o.State != event.StateNew && l.cols.Status != "":
 			others = append(others, o)
 		}
 	}
@@ -109,7 +108,7 @@ func (s *tableDriver) ineffective(ctx context.Context, outs []relay.Outcome, wri
 }
 
 // skippedMarks returns the missed rows that still meet the mark's condition, or that a policy may be hiding.
-func (s *tableDriver) skippedMarks(ctx context.Context, missed []relay.Outcome, h hazards) (ids []int64, err error) {
+func (s *tableDriver) skippedMarks(ctx context.Context, missed []event.Outcome, h hazards) (ids []int64, err error) {
 	l := s.layout
 	if len(missed) == 0 {
 		return nil, nil
@@ -141,7 +140,7 @@ func hasID(sorted []int64, id int64) bool {
 	return found
 }
 
-func idsExcept(outs []relay.Outcome, except []int64) (ids []int64) {
+func idsExcept(outs []event.Outcome, except []int64) (ids []int64) {
 	slices.Sort(except)
 	for i := range outs {
 		if id := pgscan.ParseID(outs[i].Row); !hasID(except, id) {

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
 
@@ -25,7 +25,7 @@ type policy struct {
 type access struct {
 	verb, command string
 	newRow        bool // WITH CHECK applies
-	states        []relay.State
+	states        []event.State
 }
 
 const policiesQuery = `SELECT polname::text, polcmd::text, polpermissive,
@@ -68,7 +68,7 @@ func (l *layout) checkPolicies(ctx context.Context, conn *pgx.Conn, readOnly boo
 	if denied == "" {
 		return nil
 	}
-	return &relay.SetupError{Kind: relay.SetupPermission, Thing: l.thing(),
+	return &event.SetupError{Kind: event.SetupPermission, Thing: l.thing(),
 		Reason: fmt.Sprintf("row security does not let user %q %s", l.catalog.user, denied), Fix: r.remedy()}
 }
 
@@ -79,19 +79,19 @@ func policyError(err error) bool {
 }
 
 func (r rowSecurity) needs() []access {
-	unsent := []relay.State{relay.StateNew, relay.StateFailed}
-	if r.claim == relay.ClaimRows {
-		unsent = append(unsent, relay.StateSending)
+	unsent := []event.State{event.StateNew, event.StateFailed}
+	if r.claim == event.ClaimRows {
+		unsent = append(unsent, event.StateSending)
 	}
 	needs := []access{{"read", "r", false, unsent}}
 	if r.readOnly {
 		return needs
 	}
-	written := append([]relay.State{relay.StateDead}, unsent[1:]...)
+	written := append([]event.State{event.StateDead}, unsent[1:]...)
 	if r.delete {
 		needs = append(needs, access{"delete", "d", false, unsent})
 	} else {
-		written = append(written, relay.StateSent)
+		written = append(written, event.StateSent)
 	}
 	if r.cols.Status != "" { // an updated row must also stay visible
 		needs = append(needs, access{"update", "w", false, unsent}, access{"mark", "w", true, written}, access{"mark", "r", false, written})
@@ -135,7 +135,7 @@ func (r rowSecurity) denied(ctx context.Context) (string, error) {
 				rejected, err := r.rejects(ctx, condition, "SELECT "+status)
 				if policyError(err) { // it refers to other columns
 					dependsOnRow = true
-					if a.command == "r" && state == relay.StateNew { // the rows that it can see would pass
+					if a.command == "r" && state == event.StateNew { // the rows that it can see would pass
 						continue
 					}
 					rejected, err = r.rejectsRows(ctx, condition, state)
@@ -172,8 +172,8 @@ const rewritesRows = `SELECT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = $1::
 
 // rejectsRows tries a condition on recent unsent rows, as the relay would write them in a state. Where their values
 // cannot be predicted, it reports only a condition that fails whatever they are; a rejected mark is reported later.
-func (r rowSecurity) rejectsRows(ctx context.Context, condition string, state relay.State) (bool, error) {
-	if r.cols.Status == "" && state != relay.StateNew { // the row is the same in every state
+func (r rowSecurity) rejectsRows(ctx context.Context, condition string, state event.State) (bool, error) {
+	if r.cols.Status == "" && state != event.StateNew { // the row is the same in every state
 		return false, nil
 	}
 	values, id, recent := r.written(state), r.col(r.cols.ID, ""), "TRUE"
@@ -183,7 +183,7 @@ func (r rowSecurity) rejectsRows(ctx context.Context, condition string, state re
 	rejected, err := r.rejects(ctx, condition, fmt.Sprintf(
 		"SELECT * FROM (SELECT %s, %s AS postrider_unsent FROM %s t WHERE %s ORDER BY %s DESC LIMIT %d) s WHERE postrider_unsent",
 		r.rowWith(values), r.unsent().Condition, r.table, recent, id, policySample))
-	if !rejected || state == relay.StateNew {
+	if !rejected || state == event.StateNew {
 		return rejected, err
 	}
 	var rewritten bool
@@ -198,19 +198,19 @@ func (r rowSecurity) rejectsRows(ctx context.Context, condition string, state re
 }
 
 // written returns the expressions that a mark assigns to columns, with examples for a receipt and an error.
-func (r rowSecurity) written(to relay.State) map[string]string {
+func (r rowSecurity) written(to event.State) map[string]string {
 	c := &r.cols
 	values := map[string]string{c.Status: state.Word(r.is.Values, to)}
 	switch to {
-	case relay.StateSent:
+	case event.StateSent:
 		values[c.SentAt], values[c.NextRetryAt], values[c.LastError] = r.now(c.SentAt), r.cleared(c.NextRetryAt), r.cleared(c.LastError)
 		values[c.KafkaTopic], values[c.KafkaPartition], values[c.KafkaOffset] = "'topic'", "0", "1"
-	case relay.StateFailed:
+	case event.StateFailed:
 		values[c.RetryCount], values[c.NextRetryAt], values[c.LastError] = r.attempts()+" + 1", r.now(c.NextRetryAt), "'error'"
-	case relay.StateDead:
+	case event.StateDead:
 		values[c.RetryCount], values[c.NextRetryAt], values[c.LastError] = r.attempts()+" + 1", r.never(), "'error'"
 	}
-	if to != relay.StateNew {
+	if to != event.StateNew {
 		values[c.UpdatedAt] = r.now(c.UpdatedAt)
 	}
 	delete(values, "")

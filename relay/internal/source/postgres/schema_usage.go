@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -36,11 +36,11 @@ func lacksUsage(ctx context.Context, conn *pgx.Conn, schema, table string, privi
 	if len(missing) > 0 {
 		fix += "\n" + hidden.Grant(strings.Join(missing, ", "), name)
 	}
-	return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + name, Reason: hidden.Error(), Fix: fix, Err: hidden}
+	return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + name, Reason: hidden.Error(), Fix: fix, Err: hidden}
 }
 
 // tablePrivileges returns what a store needs on its table, as far as its options tell.
-func tablePrivileges(o relay.StoreOptions) []string {
+func tablePrivileges(o event.StoreOptions) []string {
 	switch {
 	case o.ReadOnly:
 		return []string{"SELECT"}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 )
 
@@ -103,13 +103,13 @@ func (s *tableDriver) watchTable(ctx context.Context) error {
 }
 
 // fetchValidated reads, and reads again from a validated cursor if the sentinel trips.
-func (s *tableDriver) fetchValidated(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (s *tableDriver) fetchValidated(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	got, err := s.scanner.Fetch(ctx, f, s.clock.now())
 	if !errors.Is(err, errTableChanged) {
 		return got, err
 	}
 	if err := s.keeper.revalidate(ctx, pgscan.ParseIDs(f.Busy)); err != nil {
-		return relay.Fetched{}, err
+		return event.Fetched{}, err
 	}
 	// An application that keeps rewriting the last row must not stop delivery.
 	s.reader.sentinel.muted = true

@@ -12,8 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 )
 
@@ -42,11 +41,11 @@ func (m *marks) args(sentOnly bool) []any {
 
 type numbered struct {
 	id  int64
-	out *relay.Outcome
+	out *event.Outcome
 }
 
 // inLockOrder sorts outcomes by row id, so that two relays never deadlock.
-func inLockOrder(outs []relay.Outcome) []numbered {
+func inLockOrder(outs []event.Outcome) []numbered {
 	order := make([]numbered, len(outs))
 	for i := range outs {
 		order[i] = numbered{pgscan.ParseID(outs[i].Row), &outs[i]}
@@ -56,7 +55,7 @@ func inLockOrder(outs []relay.Outcome) []numbered {
 }
 
 // newMarks turns outcomes into arrays.
-func (s *tableDriver) newMarks(outs []relay.Outcome) (*marks, error) {
+func (s *tableDriver) newMarks(outs []event.Outcome) (*marks, error) {
 	order := inLockOrder(outs)
 	n := len(order)
 	m := &marks{
@@ -97,15 +96,15 @@ func (s *tableDriver) newMarks(outs []relay.Outcome) (*marks, error) {
 }
 
 // stateCode is a state as a number; SENDING, which only From can be, falls to the last case of asRead.
-func stateCode(st relay.State) int16 {
+func stateCode(st event.State) int16 {
 	switch st {
-	case relay.StateSent:
+	case event.StateSent:
 		return codeSent
-	case relay.StateFailed:
+	case event.StateFailed:
 		return codeFailed
-	case relay.StateDead:
+	case event.StateDead:
 		return codeDead
-	case relay.StateNew:
+	case event.StateNew:
 		return codeNew
 	}
 	return -1
@@ -120,8 +119,8 @@ func clip(text string, most int) string {
 	return string([]rune(text)[:most])
 }
 
-// Settle implements relay.Store.
-func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.RowID, err error) {
+// Settle implements event.Store.
+func (s *tableDriver) Settle(ctx context.Context, outs []event.Outcome) (lost []event.RowID, err error) {
 	if len(outs) == 0 {
 		return nil, nil
 	}
@@ -138,13 +137,13 @@ func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) (lost []
 	}
 	s.scanner.Settled(done, s.clock.now())
 	if len(rejected) > 0 {
-		return lost, &markerr.RejectedError{Err: markerr.ErrNoEffect, Rows: rowNames(rejected), RestWritten: true}
+		return lost, &event.RejectedError{Err: event.ErrNoEffect, Rows: rowNames(rejected), RestWritten: true}
 	}
 	return lost, nil
 }
 
 // settle writes outcomes and tells those that the rows show from those that they do not.
-func (s *tableDriver) settle(ctx context.Context, outs []relay.Outcome) (done []relay.Outcome, lost []relay.RowID, rejected []int64, err error) {
+func (s *tableDriver) settle(ctx context.Context, outs []event.Outcome) (done []event.Outcome, lost []event.RowID, rejected []int64, err error) {
 	var applied []int64
 	var h hazards
 	if s.fresh(outs) {
@@ -167,7 +166,7 @@ func (s *tableDriver) settle(ctx context.Context, outs []relay.Outcome) (done []
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	done = make([]relay.Outcome, 0, len(outs))
+	done = make([]event.Outcome, 0, len(outs))
 	s.unsure.remove(outs)
 	for i := range outs {
 		switch id := pgscan.ParseID(outs[i].Row); {
@@ -177,7 +176,7 @@ func (s *tableDriver) settle(ctx context.Context, outs []relay.Outcome) (done []
 			done = append(done, outs[i])
 		default:
 			lost = append(lost, outs[i].Row)
-			if outs[i].State == relay.StateSent {
+			if outs[i].State == event.StateSent {
 				s.scanner.ForgetAttempts(id)
 			}
 		}
@@ -186,13 +185,13 @@ func (s *tableDriver) settle(ctx context.Context, outs []relay.Outcome) (done []
 }
 
 // fresh says that the cheapest statement serves: events were sent, and their rows' state says all.
-func (s *tableDriver) fresh(outs []relay.Outcome) bool {
+func (s *tableDriver) fresh(outs []event.Outcome) bool {
 	if s.marks.fresh == "" || s.unsure.any() {
 		return false
 	}
-	whatever := s.options.Claim == relay.ClaimLanes // the row was read as
+	whatever := s.options.Claim == event.ClaimLanes // the row was read as
 	for i := range outs {
-		if outs[i].State != relay.StateSent || !whatever && outs[i].From != relay.StateNew {
+		if outs[i].State != event.StateSent || !whatever && outs[i].From != event.StateNew {
 			return false
 		}
 	}
@@ -200,14 +199,14 @@ func (s *tableDriver) fresh(outs []relay.Outcome) bool {
 }
 
 // markFresh marks events as sent, and says whether that was all of them.
-func (s *tableDriver) markFresh(ctx context.Context, outs []relay.Outcome, h *hazards) (all bool, err error) {
+func (s *tableDriver) markFresh(ctx context.Context, outs []event.Outcome, h *hazards) (all bool, err error) {
 	var marked int64
 	err = s.markTx(ctx, h, stmt{sql: s.marks.fresh, args: s.receipts(outs), done: func(tag pgconn.CommandTag) { marked = tag.RowsAffected() }})
 	return marked == int64(len(outs)), err
 }
 
 // receipts are the parameters of marks.fresh.
-func (s *tableDriver) receipts(outs []relay.Outcome) []any {
+func (s *tableDriver) receipts(outs []event.Outcome) []any {
 	order := inLockOrder(outs)
 	n := len(order)
 	ids, events, topics, partitions, offsets := make([]int64, n), make([]string, n), make([]int32, n), make([]int32, n), make([]int64, n)
@@ -232,7 +231,7 @@ func (s *tableDriver) receipts(outs []relay.Outcome) []any {
 }
 
 // shown returns the ids of rows that show their outcome.
-func (s *tableDriver) shown(ctx context.Context, outs []relay.Outcome) (ids []int64, err error) {
+func (s *tableDriver) shown(ctx context.Context, outs []event.Outcome) (ids []int64, err error) {
 	m, err := s.newMarks(outs)
 	if err != nil {
 		return nil, err
@@ -242,11 +241,11 @@ func (s *tableDriver) shown(ctx context.Context, outs []relay.Outcome) (ids []in
 }
 
 // mark writes outcomes and returns the ids of rows that show them.
-func (s *tableDriver) mark(ctx context.Context, outs []relay.Outcome, h *hazards) (applied []int64, err error) {
+func (s *tableDriver) mark(ctx context.Context, outs []event.Outcome, h *hazards) (applied []int64, err error) {
 	if s.reader.memory != nil {
 		return s.markInMemory(ctx, outs, h)
 	}
-	groups := [2][]relay.Outcome{nil, outs} // deleted, updated
+	groups := [2][]event.Outcome{nil, outs} // deleted, updated
 	if s.layout.delete {
 		groups[0], groups[1] = splitSent(outs)
 	}
@@ -283,9 +282,9 @@ func (s *tableDriver) mark(ctx context.Context, outs []relay.Outcome, h *hazards
 	return applied, err
 }
 
-func splitSent(outs []relay.Outcome) (sent, others []relay.Outcome) {
+func splitSent(outs []event.Outcome) (sent, others []event.Outcome) {
 	for _, o := range outs {
-		if o.State == relay.StateSent {
+		if o.State == event.StateSent {
 			sent = append(sent, o)
 		} else {
 			others = append(others, o)
@@ -309,7 +308,7 @@ func (s *tableDriver) statement(m *marks, deleted bool) (text string, args []any
 }
 
 // markInMemory deletes sent rows, and finds those of the others that still hold their events.
-func (s *tableDriver) markInMemory(ctx context.Context, outs []relay.Outcome, h *hazards) (applied []int64, err error) {
+func (s *tableDriver) markInMemory(ctx context.Context, outs []event.Outcome, h *hazards) (applied []int64, err error) {
 	gone, stay := splitSent(outs)
 	var deleted, there []int64
 	err = s.markTx(ctx, h, stmt{sql: s.marks.delete, args: s.layout.eventsOf(gone), read: readIDs(&deleted)},
@@ -321,7 +320,7 @@ func (s *tableDriver) markInMemory(ctx context.Context, outs []relay.Outcome, h 
 }
 
 // eventsOf are the parameters that name rows and their events.
-func (l *layout) eventsOf(outs []relay.Outcome) []any {
+func (l *layout) eventsOf(outs []event.Outcome) []any {
 	ids, events := make([]int64, len(outs)), make([]string, len(outs))
 	for i := range outs {
 		ids[i], events[i] = pgscan.ParseID(outs[i].Row), l.eventParam(&outs[i])

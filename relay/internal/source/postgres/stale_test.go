@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -21,13 +21,13 @@ func TestSettle_StatisticsOfAnIdleTable(t *testing.T) {
 	const sent, backlog, batch = 52_000, 10_500, 2000
 	removed := regexp.MustCompile(`"Rows Removed by Join Filter": (\d+)`)
 	eachServer(t, func(t *testing.T, url string) {
-		for _, claim := range []relay.ClaimMode{relay.ClaimLanes, relay.ClaimSingle} {
-			for name, table := range map[string]relay.Table{"own": ownTable(), "article": articleTable()} {
-				if claim == relay.ClaimSingle && !table.Own {
+		for _, claim := range []event.ClaimMode{event.ClaimLanes, event.ClaimSingle} {
+			for name, table := range map[string]event.Table{"own": ownTable(), "article": articleTable()} {
+				if claim == event.ClaimSingle && !table.Own {
 					continue // as with lanes
 				}
 				t.Run(fmt.Sprintf("%s %s", claim, name), func(t *testing.T) {
-					if claim != relay.ClaimLanes {
+					if claim != event.ClaimLanes {
 						tier.Full(t)
 					}
 					t.Parallel()
@@ -43,19 +43,19 @@ func TestSettle_StatisticsOfAnIdleTable(t *testing.T) {
 					exec(t, conn, "ANALYZE outbox_events")
 					exec(t, conn, fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
 						SELECT 'n' || g, 'order', 'k' || g %% 7, 'T', '{}' FROM generate_series(1, %d) g`, backlog))
-					st := s.open(func(o *relay.StoreOptions) {
+					st := s.open(func(o *event.StoreOptions) {
 						o.Table, o.Claim = table, claim
-						if claim == relay.ClaimLanes {
+						if claim == event.ClaimLanes {
 							o.Lanes = testLanes
 						}
 					})
 					for i, failed := range []int{0, batch / 2} { // all sent, and some not
-						outs := make([]relay.Outcome, batch)
+						outs := make([]event.Outcome, batch)
 						for n := range outs {
-							outs[n] = relay.Outcome{Row: pgscan.RowID(int64(sent + i*batch + n + 1)), EventID: fmt.Sprint("n", i*batch+n+1), From: relay.StateNew, State: relay.StateSent,
-								Receipt: relay.Receipt{Topic: "t"}}
+							outs[n] = event.Outcome{Row: pgscan.RowID(int64(sent + i*batch + n + 1)), EventID: fmt.Sprint("n", i*batch+n+1), From: event.StateNew, State: event.StateSent,
+								Receipt: event.Receipt{Topic: "t"}}
 							if n < failed {
-								outs[n].State, outs[n].Receipt = relay.StateFailed, relay.Receipt{}
+								outs[n].State, outs[n].Receipt = event.StateFailed, event.Receipt{}
 							}
 						}
 						sql, args := st.marks.fresh, st.receipts(outs)

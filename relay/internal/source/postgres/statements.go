@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 )
 
@@ -61,7 +61,7 @@ func newStatements(l *layout, laned bool) *statements {
 	forward := func(blocked string, param int) string {
 		return l.limited(l.scan(blocked, lane(param))+fmt.Sprintf(" FROM %s t WHERE %s > $1::int8 ORDER BY %s LIMIT $4::int8", l.table, id, id), "id", 2, 3)
 	}
-	if c, _ := l.catalog.column(l.cols.Payload); c.kind != "json" && c.kind != "jsonb" && l.claim != relay.ClaimRows {
+	if c, _ := l.catalog.column(l.cols.Payload); c.kind != "json" && c.kind != "jsonb" && l.claim != event.ClaimRows {
 		s.plain = l.capped(l.scan("", lane(4))+fmt.Sprintf(" FROM %s t WHERE %s > $1::int8 ORDER BY %s LIMIT $3::int8", l.table, id, id), 2)
 	}
 	s.forward = forward("", 5)
@@ -87,14 +87,14 @@ func newStatements(l *layout, laned bool) *statements {
 	s.doubts = fmt.Sprintf("SELECT %s::int8, %s, %s FROM %s t WHERE %s AND %s IS NOT NULL AND NOT %s AND NOT %s%s LIMIT $3::int8",
 		id, l.key(), l.is.Name, l.table, l.indexed(l.is.Blocking), l.key(), among(id, "$1::int8[]"), among(l.key(), "$2::text[]"), only(4))
 	l.dueQueries(s, id, only)
-	if l.claim == relay.ClaimRows {
+	if l.claim == event.ClaimRows {
 		s.claim = l.claimQuery(id)
 	}
 	return s
 }
 
 // tells says that reads tell of rows that block their key: with claims there is no order between relays.
-func (l *layout) tells() bool { return l.cols.Status != "" && l.claim != relay.ClaimRows }
+func (l *layout) tells() bool { return l.cols.Status != "" && l.claim != event.ClaimRows }
 
 // among says whether a value is in an array; NULL is in none. A cached plan compares "= ANY" of a parameter
 // with one element after the other for each row, which with ten thousand closed keys takes a third of a
@@ -196,7 +196,7 @@ func (l *layout) content(wait, take string) string {
 		"r.st", wait + " AS wait",
 		fmt.Sprintf("CASE WHEN r.kind > %d THEN r.key END AS key", pgscan.KindOther),
 	}
-	if l.claim == relay.ClaimRows {
+	if l.claim == event.ClaimRows {
 		take = "FALSE" // the claim brings it
 	}
 	for _, name := range []string{"event_id", "aggregate_type", "aggregate_id", "event_type", "topic", "attempts", "created"} {
@@ -256,7 +256,7 @@ func (l *layout) dueQueries(s *statements, id string, mine func(param int) strin
 	if c, _ := l.catalog.column(l.cols.NextRetryAt); !c.notNull && !l.is.FailedIsNew {
 		leftover = fmt.Sprintf("(%s OR %s AND %s IS NULL)", leftover, l.is.Failed, at)
 		if l.is.HasClaims {
-			leftover = l.inStates(leftover, relay.StateSending, relay.StateFailed)
+			leftover = l.inStates(leftover, event.StateSending, event.StateFailed)
 		}
 	}
 	if leftover != "FALSE" {

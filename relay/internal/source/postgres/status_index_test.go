@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Without bitmap scans, which the store turns off, PostgreSQL answers "status = a OR status = b" by reading the whole table.
@@ -19,7 +19,7 @@ func TestSearchesForSeveralStatesUseTheStatusIndex(t *testing.T) {
 		exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, status)
 			SELECT 'e' || g, 'order', 'k' || g, 'T', '{}', CASE g WHEN 1 THEN 'DEAD' WHEN 2 THEN 'FAILED' ELSE 'SENT' END FROM generate_series(1, 50000) g`)
 		exec(t, s.conn(), "ANALYZE outbox_events")
-		article := func(o *relay.StoreOptions) { o.Table = articleTable() }
+		article := func(o *event.StoreOptions) { o.Table = articleTable() }
 
 		unmetered := s.open(article)
 		q := unmetered.reader.sql
@@ -38,7 +38,7 @@ func TestSearchesForSeveralStatesUseTheStatusIndex(t *testing.T) {
 			require.Len(t, blocking, 2)
 		}), int64(few), "blocking rows at a takeover")
 		assert.Less(t, st.pages(func() {
-			rows, err := st.List(t.Context(), relay.Filter{States: []relay.State{relay.StateFailed, relay.StateDead}, Limit: 10})
+			rows, err := st.List(t.Context(), event.Filter{States: []event.State{event.StateFailed, event.StateDead}, Limit: 10})
 			require.NoError(t, err)
 			require.Len(t, rows, 2)
 		}), int64(few), "a listing")

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
@@ -32,11 +32,11 @@ func (s *space) write(ids ...string) {
 	require.NoError(s, conn.Close(s.Context()))
 }
 
-func (s *space) fetch(st *testStore, busy ...relay.RowID) []*relay.Event {
+func (s *space) fetch(st *testStore, busy ...event.RowID) []*event.Event {
 	s.Helper()
-	var evs []*relay.Event
+	var evs []*event.Event
 	for {
-		f := relay.Fetch{Limit: 100, MaxBytes: 1 << 20, Busy: busy}
+		f := event.Fetch{Limit: 100, MaxBytes: 1 << 20, Busy: busy}
 		for _, e := range evs {
 			f.Busy = append(f.Busy, e.Row)
 		}
@@ -49,7 +49,7 @@ func (s *space) fetch(st *testStore, busy ...relay.RowID) []*relay.Event {
 	}
 }
 
-func names(evs []*relay.Event) []string {
+func names(evs []*event.Event) []string {
 	out := []string{}
 	for _, e := range evs {
 		out = append(out, e.ID)
@@ -57,11 +57,11 @@ func names(evs []*relay.Event) []string {
 	return out
 }
 
-func (s *space) settle(st *testStore, state relay.State, evs ...*relay.Event) {
+func (s *space) settle(st *testStore, state event.State, evs ...*event.Event) {
 	s.Helper()
-	var outs []relay.Outcome
+	var outs []event.Outcome
 	for _, e := range evs {
-		outs = append(outs, relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: state, Attempt: state != relay.StateSent})
+		outs = append(outs, event.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: state, Attempt: state != event.StateSent})
 	}
 	lost, err := st.Settle(s.Context(), outs)
 	require.NoError(s, err)
@@ -83,19 +83,19 @@ func until(t testing.TB, what string, done func() bool) {
 // TestStore_NoKey: events without any key have no gate and come again when they are handed back.
 func TestStore_NoKey(t *testing.T) {
 	t.Parallel()
-	for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows} {
+	for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimRows} {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
 			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL()+"; ALTER TABLE outbox_events ALTER aggregate_id DROP NOT NULL")
 			exec(t, s.conn(), "INSERT INTO outbox_events (event_id, aggregate_type, event_type) SELECT 'e' || g, 'order', 'T' FROM generate_series(1, 5) g")
-			st := s.open(func(o *relay.StoreOptions) { o.Claim = claim })
+			st := s.open(func(o *event.StoreOptions) { o.Claim = claim })
 			evs := s.fetch(st)
 			require.Equal(t, []string{"e1", "e2", "e3", "e4", "e5"}, names(evs))
 			require.Nil(t, evs[0].Key)
-			s.settle(st, relay.StateSent, evs[0], evs[1])
-			s.settle(st, relay.StateFailed, evs[2])
-			if claim == relay.ClaimRows {
-				lost, err := st.Settle(t.Context(), []relay.Outcome{{Row: evs[3].Row, EventID: evs[3].ID, Claim: evs[3].Claim, From: evs[3].State, State: relay.StateNew}})
+			s.settle(st, event.StateSent, evs[0], evs[1])
+			s.settle(st, event.StateFailed, evs[2])
+			if claim == event.ClaimRows {
+				lost, err := st.Settle(t.Context(), []event.Outcome{{Row: evs[3].Row, EventID: evs[3].ID, Claim: evs[3].Claim, From: evs[3].State, State: event.StateNew}})
 				require.NoError(t, err)
 				require.Empty(t, lost)
 			}
@@ -116,7 +116,7 @@ func TestStore_Cursor(t *testing.T) {
 				table = articleTable()
 			}
 			s := newSpace(t, url, ddl)
-			opened := func() *testStore { return s.open(func(o *relay.StoreOptions) { o.Table = table }) }
+			opened := func() *testStore { return s.open(func(o *event.StoreOptions) { o.Table = table }) }
 			fill(t, s, 20_000)
 			st := opened()
 			drain(t, st, 20_000, 2000)
@@ -135,7 +135,7 @@ func TestStore_Cursor(t *testing.T) {
 			require.NoError(t, st.Close())
 			st = opened()
 			evs := s.fetch(st)
-			s.settle(st, relay.StateSent, evs...)
+			s.settle(st, event.StateSent, evs...)
 			require.NoError(t, slow.Commit(t.Context()))
 			require.Equal(t, []string{"slow"}, names(s.fetch(st)), "known to be missing, or to be open")
 			require.Zero(t, st.SweepFound())
@@ -149,13 +149,13 @@ func TestStore_TableEmptied(t *testing.T) {
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	s.write("a", "b", "c")
 	st := s.open()
-	s.settle(st, relay.StateSent, s.fetch(st)...)
+	s.settle(st, event.StateSent, s.fetch(st)...)
 	until(t, "the keeper to know the sequence", func() bool { return st.keeper.seen.Load() > 0 })
 	exec(t, s.conn(), "TRUNCATE outbox_events RESTART IDENTITY")
 	s.write("d")
 	until(t, "the new row", func() bool { return len(s.fetch(st)) == 1 })
 
-	s.settle(st, relay.StateSent, s.fetch(st)...)
+	s.settle(st, event.StateSent, s.fetch(st)...)
 	require.NoError(t, st.Close())
 	exec(t, s.conn(), "TRUNCATE outbox_events RESTART IDENTITY")
 	exec(t, s.conn(), "UPDATE outbox_cursor SET low_id = 1000")
@@ -180,17 +180,17 @@ func TestStore_SequenceStepsBack(t *testing.T) {
 	st.keeper.long = 10
 	s.write("dead")
 	dead := s.fetch(st)[0]
-	s.settle(st, relay.StateDead, dead)
+	s.settle(st, event.StateDead, dead)
 	s.write("waits")
 	sent("early", 100)
-	closed := []relay.Blocked{{Key: "k", Head: dead.Row}}
-	fetch := func(f relay.Fetch) []string {
+	closed := []event.Blocked{{Key: "k", Head: dead.Row}}
+	fetch := func(f event.Fetch) []string {
 		f.Limit, f.MaxBytes = 1000, 1<<20
 		got, err := st.Fetch(t.Context(), f)
 		require.NoError(t, err)
 		return names(got.Events)
 	}
-	require.Empty(t, fetch(relay.Fetch{Blocked: closed}))
+	require.Empty(t, fetch(event.Fetch{Blocked: closed}))
 	require.EqualValues(t, 102, st.scanner.View().Cursor)
 	until(t, "the keeper to know the sequence", func() bool { return st.keeper.seen.Load() == 102 })
 
@@ -202,8 +202,8 @@ func TestStore_SequenceStepsBack(t *testing.T) {
 	}()
 	until(t, "the step back", func() bool { return st.scanner.View().Cursor < 92 })
 	require.EqualValues(t, 92-10, st.scanner.View().Cursor, "behind ten that were sent")
-	require.Equal(t, []string{"new1", "new2"}, fetch(relay.Fetch{Blocked: closed}))
-	require.Equal(t, []string{"waits"}, fetch(relay.Fetch{Busy: []relay.RowID{pgscan.RowID(93), pgscan.RowID(94)}, Reopened: closed}))
+	require.Equal(t, []string{"new1", "new2"}, fetch(event.Fetch{Blocked: closed}))
+	require.Equal(t, []string{"waits"}, fetch(event.Fetch{Busy: []event.RowID{pgscan.RowID(93), pgscan.RowID(94)}, Reopened: closed}))
 	require.Zero(t, st.SweepFound())
 }
 
@@ -213,7 +213,7 @@ func TestStore_Sweep(t *testing.T) {
 	eachServer(t, func(t *testing.T, url string) {
 		for _, ddl := range []string{ownDDL(), articleDDL} {
 			s := newSpace(t, url, ddl)
-			st := s.open(func(o *relay.StoreOptions) {
+			st := s.open(func(o *event.StoreOptions) {
 				if ddl == articleDDL {
 					o.Table = articleTable()
 				}
@@ -221,8 +221,8 @@ func TestStore_Sweep(t *testing.T) {
 			st.keeper.pause = 0
 			s.write("sent", "dead", "kept:l")
 			evs := s.fetch(st)
-			s.settle(st, relay.StateSent, evs[0], evs[2])
-			s.settle(st, relay.StateDead, evs[1])
+			s.settle(st, event.StateSent, evs[0], evs[2])
+			s.settle(st, event.StateDead, evs[1])
 			s.write("busy:m")
 			busy := s.fetch(st)
 			require.Equal(t, []string{"busy"}, names(busy))
@@ -242,7 +242,7 @@ func TestStore_Sweep(t *testing.T) {
 func TestStore_LockLost(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
-	one, two := s.open(), s.open(func(o *relay.StoreOptions) { o.Relay = "relay-2" })
+	one, two := s.open(), s.open(func(o *event.StoreOptions) { o.Relay = "relay-2" })
 	lost, err := one.Acquire(t.Context(), func(string) { t.Error("nobody holds it") })
 	require.NoError(t, err)
 	holder := make(chan string, 1)
@@ -278,20 +278,20 @@ func endLockSession(t *testing.T, s *space, st *testStore) {
 // taken anew; if others came first they do not.
 func TestStore_LockRetaken(t *testing.T) {
 	t.Parallel()
-	for _, claim := range []relay.ClaimMode{relay.ClaimRows, relay.ClaimLanes} {
+	for _, claim := range []event.ClaimMode{event.ClaimRows, event.ClaimLanes} {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
 			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 			gate := newProxy(t, s.url)
-			shared := func(o *relay.StoreOptions) { o.URL, o.Claim, o.Lanes = gate.url, claim, testLanes }
+			shared := func(o *event.StoreOptions) { o.URL, o.Claim, o.Lanes = gate.url, claim, testLanes }
 			one, other := s.open(shared), s.open()
-			if claim == relay.ClaimLanes {
+			if claim == event.ClaimLanes {
 				require.NoError(t, one.Own(t.Context(), ownedLanes(0, testLanes)))
 			}
 			lost, err := one.Acquire(t.Context(), func(string) { t.Error("nobody holds it") })
 			require.NoError(t, err)
 			s.write("a:1")
-			s.settle(one, relay.StateSent, s.fetch(one)...)
+			s.settle(one, event.StateSent, s.fetch(one)...)
 			endLockSession(t, s, one)
 			until(t, "the lock is taken anew", func() bool {
 				one.owner.Suspect()
@@ -308,7 +308,7 @@ func TestStore_LockRetaken(t *testing.T) {
 			gate.swallowReplies() // now a relay of another mode comes first
 			endLockSession(t, s, one)
 			until(t, "the loss is noticed", one.owner.Away)
-			_, err = one.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
+			_, err = one.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1})
 			require.ErrorIs(t, err, errAway)
 			_, err = other.Acquire(t.Context(), func(string) {})
 			require.NoError(t, err)
@@ -327,13 +327,13 @@ func TestStore_LockRetaken(t *testing.T) {
 func TestStore_TableReplaced(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		claim   relay.ClaimMode
+		claim   event.ClaimMode
 		through string
-	}{"single": {relay.ClaimSingle, servers[0]}, "lanes": {relay.ClaimLanes, servers[0]}, "pooled": {relay.ClaimLanes, "POSTRIDER_TEST_PGBOUNCER"}} {
+	}{"single": {event.ClaimSingle, servers[0]}, "lanes": {event.ClaimLanes, servers[0]}, "pooled": {event.ClaimLanes, "POSTRIDER_TEST_PGBOUNCER"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSpace(t, testdb.Required(t, servers[0]), ownDDL())
-			through := func(o *relay.StoreOptions) {
+			through := func(o *event.StoreOptions) {
 				o.URL, o.Claim, o.Lanes = testdb.Required(t, c.through), c.claim, testLanes
 				o.Table.Name = s.schema + "." + o.Table.Name
 			}
@@ -368,13 +368,13 @@ func TestCase_C16_Memory(t *testing.T) {
 	const n, size, budget = 60, 2 << 20, 8 << 20
 	exec(t, s.conn(), fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
 		SELECT 'e' || g, 'order', 'k' || g, 'T', jsonb_build_object('pad', repeat('x', %d)) FROM generate_series(1, %d) g`, size, n))
-	st := s.open(func(o *relay.StoreOptions) { o.Table = articleTable() })
+	st := s.open(func(o *event.StoreOptions) { o.Table = articleTable() })
 	var before, after runtime.MemStats
 	seen := 0
 	for reads := 0; seen < n; reads++ {
 		require.Less(t, reads, 2*n)
 		runtime.ReadMemStats(&before)
-		got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 500, MaxBytes: budget})
+		got, err := st.Fetch(t.Context(), event.Fetch{Limit: 500, MaxBytes: budget})
 		require.NoError(t, err)
 		runtime.ReadMemStats(&after)
 		var sum int64
@@ -383,7 +383,7 @@ func TestCase_C16_Memory(t *testing.T) {
 		}
 		require.LessOrEqual(t, sum, int64(budget))
 		seen += len(got.Events)
-		s.settle(st, relay.StateSent, got.Events...)
+		s.settle(st, event.StateSent, got.Events...)
 	}
 	require.Less(t, after.HeapInuse, uint64(200<<20))
 }
@@ -391,37 +391,37 @@ func TestCase_C16_Memory(t *testing.T) {
 // TestSettle_LostReply: a mark whose reply was lost is in the table once, and no claim was lost by it.
 func TestSettle_LostReply(t *testing.T) {
 	t.Parallel()
-	for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows, relay.ClaimLanes} {
+	for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimRows, event.ClaimLanes} {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
 			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 			gate := newProxy(t, s.url)
-			st := s.open(func(o *relay.StoreOptions) { o.URL, o.Claim, o.Lanes = gate.url, claim, testLanes })
-			if claim == relay.ClaimLanes {
+			st := s.open(func(o *event.StoreOptions) { o.URL, o.Claim, o.Lanes = gate.url, claim, testLanes })
+			if claim == event.ClaimLanes {
 				require.NoError(t, st.Own(t.Context(), ownedLanes(0, testLanes)))
 			}
 			s.write("a:1", "b:2", "c:3", "d:4")
 			evs := s.fetch(st)
 			require.Len(t, evs, 4)
-			var outs []relay.Outcome
-			for i, state := range []relay.State{relay.StateSent, relay.StateFailed, relay.StateDead, relay.StateNew} {
-				outs = append(outs, relay.Outcome{Row: evs[i].Row, EventID: evs[i].ID, Claim: evs[i].Claim, From: evs[i].State, State: state,
-					Attempt: state == relay.StateFailed || state == relay.StateDead, RetryAfter: time.Hour, Receipt: relay.Receipt{Topic: "t", Offset: 7}})
+			var outs []event.Outcome
+			for i, state := range []event.State{event.StateSent, event.StateFailed, event.StateDead, event.StateNew} {
+				outs = append(outs, event.Outcome{Row: evs[i].Row, EventID: evs[i].ID, Claim: evs[i].Claim, From: evs[i].State, State: state,
+					Attempt: state == event.StateFailed || state == event.StateDead, RetryAfter: time.Hour, Receipt: event.Receipt{Topic: "t", Offset: 7}})
 			}
 			gate.swallowReplies()
 			_, err := st.Settle(t.Context(), outs)
 			require.Error(t, err)
 			gate.heal()
-			var lost []relay.RowID
+			var lost []event.RowID
 			until(t, "a connection", func() bool {
 				lost, err = st.Settle(t.Context(), outs)
 				return err == nil
 			})
 			require.Empty(t, lost, "the marks are our own")
-			rows, err := st.List(t.Context(), relay.Filter{})
+			rows, err := st.List(t.Context(), event.Filter{})
 			require.NoError(t, err)
-			require.Equal(t, []relay.State{relay.StateSent, relay.StateFailed, relay.StateDead, relay.StateNew},
-				[]relay.State{rows[0].State, rows[1].State, rows[2].State, rows[3].State})
+			require.Equal(t, []event.State{event.StateSent, event.StateFailed, event.StateDead, event.StateNew},
+				[]event.State{rows[0].State, rows[1].State, rows[2].State, rows[3].State})
 			require.Equal(t, []int{0, 1, 1, 0}, []int{rows[0].RetryCount, rows[1].RetryCount, rows[2].RetryCount, rows[3].RetryCount})
 		})
 	}
@@ -434,7 +434,7 @@ func TestSettle_GivenUp(t *testing.T) {
 	st := s.open()
 	s.write("a")
 	evs := s.fetch(st)
-	outs := []relay.Outcome{{Row: evs[0].Row, EventID: "a", From: relay.StateNew, State: relay.StateSent}}
+	outs := []event.Outcome{{Row: evs[0].Row, EventID: "a", From: event.StateNew, State: event.StateSent}}
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := st.Settle(over, outs)
@@ -454,21 +454,21 @@ func TestCase_C13_IDsBeginAnew(t *testing.T) {
 	plain := all[slices.IndexFunc(all, func(sh shape) bool { return sh.name == "plain" })].table
 	for _, c := range []struct {
 		name, ddl string
-		table     relay.Table
-		claim     relay.ClaimMode
+		table     event.Table
+		claim     event.ClaimMode
 	}{
-		{"single", ownDDL(), ownTable(), relay.ClaimSingle},
-		{"rows", ownDDL(), ownTable(), relay.ClaimRows},
-		{"lanes", ownDDL(), ownTable(), relay.ClaimLanes},
-		{"deleted when sent", ownDDL(), deleted, relay.ClaimSingle},
-		{"without states", plainDDL, plain, relay.ClaimSingle},
+		{"single", ownDDL(), ownTable(), event.ClaimSingle},
+		{"rows", ownDDL(), ownTable(), event.ClaimRows},
+		{"lanes", ownDDL(), ownTable(), event.ClaimLanes},
+		{"deleted when sent", ownDDL(), deleted, event.ClaimSingle},
+		{"without states", plainDDL, plain, event.ClaimSingle},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), c.ddl)
 			opened := func() *testStore {
-				st := s.open(func(o *relay.StoreOptions) { o.Table, o.Claim, o.Lanes = c.table, c.claim, testLanes })
-				if c.claim == relay.ClaimLanes {
+				st := s.open(func(o *event.StoreOptions) { o.Table, o.Claim, o.Lanes = c.table, c.claim, testLanes })
+				if c.claim == event.ClaimLanes {
 					require.NoError(t, st.Own(t.Context(), ownedLanes(0, testLanes)))
 				}
 				return st
@@ -479,12 +479,12 @@ func TestCase_C13_IDsBeginAnew(t *testing.T) {
 			require.Len(t, evs, 3)
 			exec(t, s.conn(), "TRUNCATE outbox_events RESTART IDENTITY")
 			s.write("new1:1", "new2:2", "new3:3")
-			for _, states := range [][]relay.State{
-				{relay.StateSent, relay.StateSent, relay.StateSent}, {relay.StateSent, relay.StateFailed, relay.StateDead},
+			for _, states := range [][]event.State{
+				{event.StateSent, event.StateSent, event.StateSent}, {event.StateSent, event.StateFailed, event.StateDead},
 			} {
-				var outs []relay.Outcome
+				var outs []event.Outcome
 				for i, e := range evs {
-					outs = append(outs, relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: states[i], RetryAfter: time.Hour})
+					outs = append(outs, event.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: states[i], RetryAfter: time.Hour})
 				}
 				lost, err := st.Settle(t.Context(), outs)
 				require.NoError(t, err)
@@ -514,7 +514,7 @@ func TestStore_CountsBehindAGap(t *testing.T) {
 	require.EqualValues(t, 1, low)
 	c, err := st.Counts(t.Context(), bound)
 	require.NoError(t, err)
-	require.Equal(t, relay.Count{Value: 5, Exact: true}, c.New)
+	require.Equal(t, event.Count{Value: 5, Exact: true}, c.New)
 	require.InDelta(t, time.Hour, c.OldestPendingAge, float64(time.Minute))
 }
 
@@ -527,12 +527,12 @@ func TestStore_LockedTable(t *testing.T) {
 	// On a busy machine any statement may exceed this timeout, so the steps that must succeed are retried.
 	var st *testStore
 	until(t, "the store to open", func() bool {
-		st, _ = openWithDriver(t.Context(), s.options(func(o *relay.StoreOptions) { o.StatementTimeout = 300 * time.Millisecond }))
+		st, _ = openWithDriver(t.Context(), s.options(func(o *event.StoreOptions) { o.StatementTimeout = 300 * time.Millisecond }))
 		return st != nil
 	})
 	defer st.Close()
 	fetched := func() bool {
-		got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 10, MaxBytes: 1 << 20})
+		got, err := st.Fetch(t.Context(), event.Fetch{Limit: 10, MaxBytes: 1 << 20})
 		return err == nil && slices.Equal([]string{"a"}, names(got.Events))
 	}
 	until(t, "the event", fetched)
@@ -540,7 +540,7 @@ func TestStore_LockedTable(t *testing.T) {
 	require.NoError(t, err)
 	_, err = tx.Exec(t.Context(), "LOCK TABLE outbox_events IN ACCESS EXCLUSIVE MODE")
 	require.NoError(t, err)
-	_, err = st.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
+	_, err = st.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1})
 	require.ErrorContains(t, err, "statement timeout")
 	require.NoError(t, tx.Rollback(t.Context()))
 	until(t, "the event after the lock is gone", fetched)
@@ -551,11 +551,11 @@ func TestStore_LockedTable(t *testing.T) {
 func TestStore_IDDrawnBeforeInsert(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
-	st := s.open(func(o *relay.StoreOptions) { o.Table = articleTable() })
+	st := s.open(func(o *event.StoreOptions) { o.Table = articleTable() })
 	conn := s.conn()
 	exec(t, conn, "BEGIN; SELECT nextval('outbox_events_id_seq')")
 	s.write("other:x")
-	s.settle(st, relay.StateSent, s.fetch(st)...)
+	s.settle(st, event.StateSent, s.fetch(st)...)
 	exec(t, conn, "INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type, payload) VALUES (1, 'slow', 'order', 'k', 'T', '{}'); COMMIT")
 	s.write("next")
 	require.Equal(t, []string{"slow", "next"}, names(s.fetch(st)))
@@ -576,7 +576,7 @@ func TestStore_BusySessions(t *testing.T) {
 	marked := make(chan struct{})
 	go func() {
 		defer close(marked)
-		s.settle(st, relay.StateSent, evs...)
+		s.settle(st, event.StateSent, evs...)
 	}()
 	until(t, "the mark that waits", func() bool {
 		var waits bool
@@ -604,7 +604,7 @@ func TestStore_TwoPhaseCommit(t *testing.T) {
 		st := s.open()
 		exec(t, conn, "BEGIN; INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type) VALUES ('slow', 'order', 'k', 'T')")
 		s.write("other:x")
-		s.settle(st, relay.StateSent, s.fetch(st)...)
+		s.settle(st, event.StateSent, s.fetch(st)...)
 		exec(t, conn, "PREPARE TRANSACTION '"+s.schema+"'")
 		require.Empty(t, s.fetch(st))
 		exec(t, conn, "COMMIT PREPARED '"+s.schema+"'")
@@ -619,7 +619,7 @@ func TestStore_SilentServer(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	gate := newProxy(t, s.url)
-	st := s.open(func(o *relay.StoreOptions) { o.URL = gate.url })
+	st := s.open(func(o *event.StoreOptions) { o.URL = gate.url })
 	st.keeper.every = time.Hour // It would read the timeout while the test changes it.
 	s.write("a")
 	require.Empty(t, s.fetch(st, s.fetch(st)[0].Row))
@@ -639,11 +639,11 @@ func TestStore_SilentServer(t *testing.T) {
 	usual := st.db.patience
 	st.db.patience = time.Second
 	require.ErrorContains(t, returns("Fetch", func() error {
-		_, err := st.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
+		_, err := st.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1})
 		return err
 	}), "no response from the server for 1s")
 	st.db.patience = usual
-	s.settle(st, relay.StateSent, s.fetch(st)...)
+	s.settle(st, event.StateSent, s.fetch(st)...)
 
 	// This session is not released before Close returns, so a Close that waited for it would hang.
 	stuck, err := st.db.pool.Acquire(t.Context())
@@ -658,22 +658,22 @@ func TestStore_ModeChanged(t *testing.T) {
 	t.Parallel()
 	for _, ddl := range []string{ownDDL(), articleDDL} {
 		s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ddl)
-		table := func(o *relay.StoreOptions) {
+		table := func(o *event.StoreOptions) {
 			o.ClaimTimeout = time.Second
 			if ddl == articleDDL {
 				o.Table = articleTable()
 			}
 		}
 		s.write("a:1", "b:2", "c:3")
-		old := s.open(table, func(o *relay.StoreOptions) { o.Claim = relay.ClaimRows })
+		old := s.open(table, func(o *event.StoreOptions) { o.Claim = event.ClaimRows })
 		evs := s.fetch(old)
 		require.Len(t, evs, 3)
-		s.settle(old, relay.StateSent, evs[1])
+		s.settle(old, event.StateSent, evs[1])
 		require.NoError(t, old.Close())
 		st := s.open(table)
-		var got []*relay.Event
+		var got []*event.Event
 		until(t, "the abandoned claims", func() bool {
-			var busy []relay.RowID
+			var busy []event.RowID
 			for _, e := range got {
 				busy = append(busy, e.Row)
 			}
@@ -681,8 +681,8 @@ func TestStore_ModeChanged(t *testing.T) {
 			return len(got) == 2
 		})
 		require.Equal(t, []string{"a", "c"}, names(got))
-		s.settle(st, relay.StateSent, got...)
-		rows, err := st.List(t.Context(), relay.Filter{States: []relay.State{relay.StateSent}})
+		s.settle(st, event.StateSent, got...)
+		rows, err := st.List(t.Context(), event.Filter{States: []event.State{event.StateSent}})
 		require.NoError(t, err)
 		require.Len(t, rows, 3)
 	}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -51,28 +51,28 @@ CREATE FUNCTION statement_timestamp() RETURNS timestamptz STABLE LANGUAGE sql AS
 CREATE FUNCTION now() RETURNS timestamptz STABLE LANGUAGE sql AS $$SELECT pg_catalog.now() + interval '2 hours'$$;
 `
 
-func mapped(name string, change func(*relay.Columns), states relay.States) relay.Table {
+func mapped(name string, change func(*event.Columns), states event.States) event.Table {
 	c := articleTable().Columns
 	change(&c)
-	return relay.Table{Name: name, Columns: c, States: states}
+	return event.Table{Name: name, Columns: c, States: states}
 }
 
 // shapes are the tables that the suite runs on.
 func shapes() []shape {
-	pending := mapped(`"Outbox.Event"`, func(c *relay.Columns) {
+	pending := mapped(`"Outbox.Event"`, func(c *event.Columns) {
 		c.NextRetryAt, c.MessageKey, c.LastError, c.UpdatedAt = "next_retry_at|next_retry_time", "message_key", "last_error", "updated_at"
-	}, relay.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "FAILED"})
+	}, event.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "FAILED"})
 	pending.TimeZone = "Asia/Kolkata"
-	plain := mapped("outbox_events", func(c *relay.Columns) { c.Status, c.RetryCount, c.NextRetryAt = "", "", "" }, relay.States{})
+	plain := mapped("outbox_events", func(c *event.Columns) { c.Status, c.RetryCount, c.NextRetryAt = "", "", "" }, event.States{})
 	plain.AfterSend = "delete"
 	ownTraits := relaytest.Traits{NullPayload: true, HeadersJSON: true, KeepsLow: true}
 	pooledTraits := ownTraits
 	pooledTraits.NoPeers = true
-	all := []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows, relay.ClaimLanes}
+	all := []event.ClaimMode{event.ClaimSingle, event.ClaimRows, event.ClaimLanes}
 	return []shape{
 		{name: "own", ddl: ownDDL(), table: ownTable(), traits: ownTraits, claims: all},
 		{name: "ahead", ddl: aheadDDL + ownDDL(), table: ownTable(), traits: ownTraits, claims: all, variant: true},
-		{name: "pooled", ddl: ownDDL(), table: ownTable(), traits: pooledTraits, claims: []relay.ClaimMode{relay.ClaimRows, relay.ClaimLanes}, through: "POSTRIDER_TEST_PGBOUNCER", variant: true},
+		{name: "pooled", ddl: ownDDL(), table: ownTable(), traits: pooledTraits, claims: []event.ClaimMode{event.ClaimRows, event.ClaimLanes}, through: "POSTRIDER_TEST_PGBOUNCER", variant: true},
 		{name: "article", newest: true, ddl: articleDDL, table: articleTable(), claims: all, traits: relaytest.Traits{
 			NoMessageKey: true, NoTopic: true, NoLastError: true, NoReceipt: true, HeadersJSON: true,
 			NormalizesHeaders: true, NormalizesPayload: true, JSONPayload: true,
@@ -80,13 +80,13 @@ func shapes() []shape {
 		{name: "pending", claims: all, variant: true, newest: true, ddl: pendingDDL, table: pending, zone: "Asia/Kolkata", traits: relaytest.Traits{
 			FailedIsNew: true, NoHeaders: true, NoReceipt: true, NoSentAt: true, JSONPayload: true, LastErrorMax: 300,
 		}},
-		{name: "enum", claims: all, ddl: enumDDL, table: mapped("outbox_events", func(*relay.Columns) {}, relay.States{
+		{name: "enum", claims: all, ddl: enumDDL, table: mapped("outbox_events", func(*event.Columns) {}, event.States{
 			New: "new", Sending: "sending", Sent: "sent", Failed: "failed", Dead: "dead",
 		}), traits: relaytest.Traits{NoMessageKey: true, NoTopic: true, NoReceipt: true, TextPayload: true, NullPayload: true}},
-		{name: "plain", newest: true, ddl: plainDDL, table: plain, claims: []relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes}, traits: relaytest.Traits{
+		{name: "plain", newest: true, ddl: plainDDL, table: plain, claims: []event.ClaimMode{event.ClaimSingle, event.ClaimLanes}, traits: relaytest.Traits{
 			NoStatus: true, NoSentAt: true, NoMessageKey: true, NoTopic: true, NoHeaders: true, NoLastError: true, NoReceipt: true, NullPayload: true,
 		}},
-		{name: "partitioned", claims: all, variant: true, ddl: partitionedDDL, table: mapped("outbox_events", func(*relay.Columns) {}, articleStates), traits: relaytest.Traits{
+		{name: "partitioned", claims: all, variant: true, ddl: partitionedDDL, table: mapped("outbox_events", func(*event.Columns) {}, articleStates), traits: relaytest.Traits{
 			NoMessageKey: true, NoTopic: true, HeadersJSON: true, NormalizesPayload: true, JSONPayload: true, NullPayload: true,
 		}},
 	}
@@ -114,11 +114,11 @@ func TestStore_Conformance(t *testing.T) {
 					}
 					h := sh.harness(testdb.Required(t, variable))
 					if sh.name != "own" {
-						h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
+						h.Claims = tier.Subset(t, h.Claims, event.ClaimLanes)
 						h.Variant = tier.Pick(true, h.Variant)
 						h.Table = tier.Sample(4, h.Table)
 					} else {
-						h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes, relay.ClaimRows)
+						h.Claims = tier.Subset(t, h.Claims, event.ClaimLanes, event.ClaimRows)
 					}
 					relaytest.RunStore(t, h)
 				})

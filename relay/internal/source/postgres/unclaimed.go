@@ -6,8 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 )
 
@@ -20,21 +19,21 @@ type claimer struct {
 // Claim flags the picks that it sets aside.
 func (c claimer) Claim(ctx context.Context, picks []pgscan.Row, limit int, bytes int64) (got []pgscan.Row, err error) {
 	s := c.store
-	names := make(map[relay.RowID]string, len(picks))
-	delays := map[relay.RowID]time.Duration{} // A claim can overwrite the due time that the scan saw.
+	names := make(map[event.RowID]string, len(picks))
+	delays := map[event.RowID]time.Duration{} // A claim can overwrite the due time that the scan saw.
 	for _, p := range picks {                 // the scanner may have paired an id with another row's event
 		names[p.Event.Row] = s.layout.binary.eventID.decode(p.Event.ID)
 		if p.Event.Delay > 0 {
 			delays[p.Event.Row] = p.Event.Delay
 		}
 	}
-	evs := make([]*relay.Event, len(picks))
+	evs := make([]*event.Event, len(picks))
 	for i, p := range picks {
 		row := pgscan.RowID(p.ID)
-		evs[i] = &relay.Event{Row: row, ID: names[row], Key: p.Key}
+		evs[i] = &event.Event{Row: row, ID: names[row], Key: p.Key}
 	}
 	full := false
-	err = s.layout.Claims.Claim(evs, func(part []*relay.Event) error {
+	err = s.layout.Claims.Claim(evs, func(part []*event.Event) error {
 		if full {
 			return nil
 		}
@@ -56,7 +55,7 @@ func (c claimer) Claim(ctx context.Context, picks []pgscan.Row, limit int, bytes
 }
 
 // claimPart claims in one statement. cut means that rows at the end were left, perhaps for their size.
-func (c claimer) claimPart(ctx context.Context, part []*relay.Event, limit int, bytes int64) (got []pgscan.Row, cut bool, err error) {
+func (c claimer) claimPart(ctx context.Context, part []*event.Event, limit int, bytes int64) (got []pgscan.Row, cut bool, err error) {
 	picks := make([]pgscan.Row, len(part))
 	for i, e := range part {
 		picks[i].ID = pgscan.ParseID(e.Row)
@@ -83,26 +82,26 @@ func (c claimer) claimPart(ctx context.Context, part []*relay.Event, limit int, 
 
 // keepOrder sets aside the missed rows that are still due, and releases the claims that would overtake them.
 // With an error it keeps all claims, which would otherwise have to expire.
-func (c claimer) keepOrder(ctx context.Context, part []*relay.Event, got []pgscan.Row, missed []int64) ([]pgscan.Row, error) {
+func (c claimer) keepOrder(ctx context.Context, part []*event.Event, got []pgscan.Row, missed []int64) ([]pgscan.Row, error) {
 	s, l := c.store, c.layout
 	due, err := s.queryIDs(ctx, l.visibleQuery()+" AND "+byID(l.is.Open+" AND "+l.itsTime()+" OR "+l.is.Abandoned), missed)
 	if err != nil {
 		return got, fmt.Errorf("check unclaimed rows: %w", err)
 	}
-	skipped, free := map[relay.RowID]bool{}, map[relay.RowID]bool{}
+	skipped, free := map[event.RowID]bool{}, map[event.RowID]bool{}
 	for _, id := range due {
 		skipped[pgscan.RowID(id)] = true
 	}
-	for _, e := range s.layout.Claims.Skip(part, skipped, markerr.ErrSkipped) {
+	for _, e := range s.layout.Claims.Skip(part, skipped, event.ErrSkipped) {
 		free[e.Row] = true
 	}
 	var kept []pgscan.Row
-	var release []relay.Outcome
+	var release []event.Outcome
 	for _, r := range got {
 		if e := r.Event; free[e.Row] {
 			kept = append(kept, r)
 		} else {
-			release = append(release, relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: relay.StateNew})
+			release = append(release, event.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: event.StateNew})
 		}
 	}
 	if len(release) > 0 {

@@ -3,27 +3,27 @@ package postgres
 import (
 	"sync"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // unsure are the rows of a Settle that failed: it may have been written nevertheless.
 type unsure struct {
 	mu   sync.Mutex
-	rows map[relay.RowID]struct{}
+	rows map[event.RowID]struct{}
 }
 
-func (u *unsure) add(outs []relay.Outcome) {
+func (u *unsure) add(outs []event.Outcome) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.rows == nil {
-		u.rows = map[relay.RowID]struct{}{}
+		u.rows = map[event.RowID]struct{}{}
 	}
 	for i := range outs {
 		u.rows[outs[i].Row] = struct{}{}
 	}
 }
 
-func (u *unsure) remove(outs []relay.Outcome) {
+func (u *unsure) remove(outs []event.Outcome) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if len(u.rows) == 0 {
@@ -35,14 +35,14 @@ func (u *unsure) remove(outs []relay.Outcome) {
 }
 
 // keep forgets rows that the relay does not have in flight any more: it will not write them again.
-func (u *unsure) keep(busy []relay.RowID) {
+func (u *unsure) keep(busy []event.RowID) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if len(u.rows) == 0 {
 		return
 	}
 	was := u.rows
-	u.rows = map[relay.RowID]struct{}{}
+	u.rows = map[event.RowID]struct{}{}
 	for _, row := range busy {
 		if _, there := was[row]; there {
 			u.rows[row] = struct{}{}
@@ -57,7 +57,7 @@ func (u *unsure) any() bool {
 }
 
 // among lists the outcomes that an earlier Settle may have written.
-func (u *unsure) among(outs []relay.Outcome) (again []relay.Outcome) {
+func (u *unsure) among(outs []event.Outcome) (again []event.Outcome) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for i := range outs {

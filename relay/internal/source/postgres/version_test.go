@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // serveVersion imitates a primary of that version, as far as the login goes.
@@ -43,12 +43,12 @@ func TestOldServerIsRefusedByVersion(t *testing.T) {
 		}
 	}()
 	url := "postgres://app@" + listener.Addr().String() + "/shop?sslmode=disable&connect_timeout=60"
-	_, storeErr := openWithDriver(t.Context(), relay.StoreOptions{URL: url})
+	_, storeErr := openWithDriver(t.Context(), event.StoreOptions{URL: url})
 	_, dbErr := OpenDB(t.Context(), url)
 	require.NotContains(t, fmt.Sprint(dbErr), "too old", "the inbox works on older servers")
 	_, logErr := LogAccess(t.Context(), url)
 	for _, err := range []error{storeErr, logErr} {
 		require.ErrorContains(t, err, "PostgreSQL 12.22 is too old")
-		require.Equal(t, relay.SetupUsage, relay.AsSetup(err).Kind)
+		require.Equal(t, event.SetupUsage, event.AsSetup(err).Kind)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
@@ -20,8 +20,8 @@ func TestOpen_AnotherServer(t *testing.T) {
 		u, err := url.Parse(testdb.Required(t, variable))
 		require.NoError(t, err)
 		for _, mode := range []string{"", "?sslmode=disable", "?sslmode=prefer"} {
-			e := refused(t, relay.StoreOptions{URL: fmt.Sprintf("postgres://app:hunter2@%s/shop%s", u.Host, mode), Name: "n", Relay: "r", Table: ownTable()})
-			require.Equal(t, relay.SetupUsage, e.Kind)
+			e := refused(t, event.StoreOptions{URL: fmt.Sprintf("postgres://app:hunter2@%s/shop%s", u.Host, mode), Name: "n", Relay: "r", Table: ownTable()})
+			require.Equal(t, event.SetupUsage, e.Kind)
 			require.Contains(t, e.Error(), u.Host+": the server is not PostgreSQL")
 			require.NotContains(t, e.Error(), "hunter2")
 		}
@@ -34,18 +34,18 @@ func TestStore_ReplicaAnswers(t *testing.T) {
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL()+`; CREATE TABLE role AS SELECT false AS replica;
 		CREATE FUNCTION pg_is_in_recovery() RETURNS bool LANGUAGE sql AS 'SELECT replica FROM role'`) // before the server's own, by search_path
 	gate := newProxy(t, s.url)
-	st := s.open(func(o *relay.StoreOptions) { o.URL = gate.url })
+	st := s.open(func(o *event.StoreOptions) { o.URL = gate.url })
 	s.write("a")
 	exec(t, s.conn(), "UPDATE role SET replica = true")
 	gate.heal()
 	e := refused(t, s.options())
-	require.Equal(t, relay.SetupUnreachable, e.Kind)
+	require.Equal(t, event.SetupUnreachable, e.Kind)
 	require.Contains(t, e.Error(), "only a read-only replica is reachable")
 	until(t, "the pool to refuse the replica", func() bool {
-		_, err := st.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
+		_, err := st.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1})
 		require.Error(t, err)
 		return strings.Contains(err.Error(), "standby")
 	})
 	exec(t, s.conn(), "UPDATE role SET replica = false")
-	s.settle(st, relay.StateSent, s.fetch(st)...)
+	s.settle(st, event.StateSent, s.fetch(st)...)
 }

@@ -13,14 +13,14 @@ import (
 	driver "modernc.org/sqlite"
 	lib "modernc.org/sqlite/lib"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // standbyEvery is how often a waiting relay tries again.
 const standbyEvery = 250 * time.Millisecond
 
-// Acquire implements relay.Store with a lock on a small database beside the file, which the operating system gives
+// Acquire implements event.Store with a lock on a small database beside the file, which the operating system gives
 // back however the process ends. The ownership is lost only if another file takes the place of this one.
 //
 // Relays at work read that database and do not end reading. What it holds, the kind of relays that they are, can
@@ -118,7 +118,7 @@ func (s *tableDriver) tryLock(ctx context.Context, db *sql.DB, kind string) (oth
 		run(fmt.Sprintf("INSERT INTO holder VALUES (%s, %s)", lit(kind), lit(me)))
 	}
 	if run(end); isBusyErr(err) { // relays of another kind read
-		if s.options.Claim == relay.ClaimLanes && strings.HasPrefix(now, "lanes") {
+		if s.options.Claim == event.ClaimLanes && strings.HasPrefix(now, "lanes") {
 			name += ", " + s.options.Unlike()
 		}
 		return name, nil

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // TestMain lets the tests run this binary as another relay, or as another user.
@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	if path := os.Getenv("POSTRIDER_TEST_OPEN"); path != "" {
-		_, err := openWithDriver(context.Background(), relay.StoreOptions{URL: "sqlite:" + path, Table: ownTable()})
+		_, err := openWithDriver(context.Background(), event.StoreOptions{URL: "sqlite:" + path, Table: ownTable()})
 		fmt.Println(err)
 		return
 	}
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 
 // hold owns the table until the process is killed.
 func hold(path string) {
-	s, err := openWithDriver(context.Background(), relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Relay: "relay-9",
+	s, err := openWithDriver(context.Background(), event.StoreOptions{URL: "sqlite:" + path, Name: "test", Relay: "relay-9",
 		Table: ownTable()})
 	if err == nil {
 		_, err = s.Acquire(context.Background(), nil)
@@ -118,10 +118,10 @@ func TestOpen_locked(t *testing.T) {
 	db.SetMaxOpenConns(1)
 	tx, err := db.BeginTx(t.Context(), nil) // IMMEDIATE
 	require.NoError(t, err)
-	_, err = openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path + "?busy_timeout=50ms", Table: ownTable()})
-	e := relay.AsSetup(err)
+	_, err = openWithDriver(t.Context(), event.StoreOptions{URL: "sqlite:" + path + "?busy_timeout=50ms", Table: ownTable()})
+	e := event.AsSetup(err)
 	require.NotNil(t, e, "%v", err)
-	require.Equal(t, relay.SetupConflict, e.Kind)
+	require.Equal(t, event.SetupConflict, e.Kind)
 	require.ErrorContains(t, err, "locked by another process")
 	require.NoError(t, tx.Rollback())
 	open(t, path, ownTable())
@@ -146,7 +146,7 @@ func TestParseURL(t *testing.T) {
 	for _, raw := range []string{"", "sqlite:", "postgres://x", "sqlite:a%zz", "sqlite::memory:",
 		"sqlite:a.db?busy_timeout=no", "sqlite:a.db?synchronous=off"} {
 		_, err := parseURL(raw)
-		require.NotNil(t, relay.AsSetup(err), raw)
+		require.NotNil(t, event.AsSetup(err), raw)
 	}
 	// A name that URL and driver would both read otherwise is opened as it is.
 	dir := t.TempDir()

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -19,13 +19,13 @@ import (
 // while the last one is being marked. Run with -benchtime=200000x.
 func BenchmarkStore_Drain(b *testing.B) {
 	for _, batch := range []int{1000, 2000} {
-		for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows} {
+		for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimRows} {
 			b.Run(fmt.Sprintf("%s/%d", claim, batch), func(b *testing.B) { drain(b, claim, batch) })
 		}
 	}
 }
 
-func drain(b *testing.B, claim relay.ClaimMode, batch int) {
+func drain(b *testing.B, claim event.ClaimMode, batch int) {
 	path := b.TempDir() + "/app.db"
 	db, err := sql.Open("sqlite", "file:"+path)
 	require.NoError(b, err)
@@ -36,23 +36,23 @@ func drain(b *testing.B, claim relay.ClaimMode, batch int) {
 INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
 SELECT printf('%036d', i), 'order', 'o-' || (i % 5000), 'OrderCreated', ? FROM n`, b.N, strings.Repeat("x", 300))
 	require.NoError(b, err)
-	s, err := openWithDriver(b.Context(), relay.StoreOptions{URL: "sqlite:" + path, Name: "bench", Relay: "bench",
+	s, err := openWithDriver(b.Context(), event.StoreOptions{URL: "sqlite:" + path, Name: "bench", Relay: "bench",
 		Table: ownTable(), Claim: claim})
 	require.NoError(b, err)
 	defer s.Close()
 	b.ResetTimer()
 	var (
 		mu      sync.Mutex
-		busy    = map[relay.RowID]struct{}{}
-		batches = make(chan []*relay.Event, 1)
+		busy    = map[event.RowID]struct{}{}
+		batches = make(chan []*event.Event, 1)
 		wg      sync.WaitGroup
 	)
 	wg.Go(func() {
 		for evs := range batches {
-			outs := make([]relay.Outcome, len(evs))
+			outs := make([]event.Outcome, len(evs))
 			for i, e := range evs {
-				outs[i] = relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: relay.StateSent,
-					Receipt: relay.Receipt{Topic: "order-events", Partition: int32(i % 12), Offset: int64(i)}}
+				outs[i] = event.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: event.StateSent,
+					Receipt: event.Receipt{Topic: "order-events", Partition: int32(i % 12), Offset: int64(i)}}
 			}
 			lost, err := s.Settle(context.Background(), outs)
 			if err != nil || len(lost) > 0 {
@@ -66,7 +66,7 @@ SELECT printf('%036d', i), 'order', 'o-' || (i % 5000), 'OrderCreated', ? FROM n
 		}
 	})
 	for read := 0; read < b.N; {
-		f := relay.Fetch{Limit: batch, MaxBytes: 8 << 20}
+		f := event.Fetch{Limit: batch, MaxBytes: 8 << 20}
 		mu.Lock()
 		for row := range busy {
 			f.Busy = append(f.Busy, row)

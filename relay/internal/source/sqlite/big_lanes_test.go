@@ -9,7 +9,7 @@ import (
 	driver "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/schema"
 )
@@ -58,7 +58,7 @@ func besideSent(t *testing.T) relaytest.BesideSent {
 	return relaytest.BesideSent{
 		Lanes: 16,
 		Open: func() relaytest.Store {
-			s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Name: "big", Relay: "big", Table: ownTable(), Claim: relay.ClaimLanes, Lanes: 16})
+			s, err := openWithDriver(t.Context(), event.StoreOptions{URL: "sqlite:" + path, Name: "big", Relay: "big", Table: ownTable(), Claim: event.ClaimLanes, Lanes: 16})
 			require.NoError(t, err)
 			s.read.SetMaxOpenConns(1) // The counters belong to a connection.
 			return meteredStore{s, t}

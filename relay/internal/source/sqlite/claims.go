@@ -6,19 +6,18 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
 )
 
 // claimRows looks before it takes the write lock, so that an idle relay keeps no writer waiting.
-func (s *tableDriver) claimRows(ctx context.Context, f relay.Fetch) (got relay.Fetched, err error) {
+func (s *tableDriver) claimRows(ctx context.Context, f event.Fetch) (got event.Fetched, err error) {
 	if _, err := s.reindex(ctx, false); err != nil {
 		return got, err
 	}
 	t := &s.layout().scan
 	if due, more, err := s.Peek(ctx, &s.scanDB, t, f); err != nil || !due {
-		return relay.Fetched{More: more}, err
+		return event.Fetched{More: more}, err
 	}
 	tx, err := s.write.BeginTx(ctx, nil)
 	if err != nil {
@@ -37,7 +36,7 @@ func (s *tableDriver) claimRows(ctx context.Context, f relay.Fetch) (got relay.F
 }
 
 // claim writes SENDING and the time of the claim, which is its token. It adds the events that it has claimed to got.
-func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, due []*relay.Event, got *relay.Fetched) error {
+func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, due []*event.Event, got *event.Fetched) error {
 	l := s.layout()
 	var token string
 	var stamp any
@@ -50,15 +49,15 @@ func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, due []*relay.Event,
 	if l.own {
 		sets += ", " + col(l.cols.NextRetryAt) + " = ?1" // where the index of abandoned rows looks
 	}
-	update := func(evs []*relay.Event) error {
-		ids := make([]relay.RowID, len(evs))
+	update := func(evs []*event.Event) error {
+		ids := make([]event.RowID, len(evs))
 		for i, e := range evs {
 			ids[i] = e.Row
 		}
 		_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s WHERE rowid IN (%s)", l.table, sets, list(ids)), stamp)
 		return err
 	}
-	return l.Claims.Claim(due, func(part []*relay.Event) error {
+	return l.Claims.Claim(due, func(part []*event.Event) error {
 		if _, err := tx.ExecContext(ctx, "SAVEPOINT claim"); err != nil { // RAISE(FAIL) keeps part of a statement
 			return err
 		}
@@ -67,7 +66,7 @@ func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, due []*relay.Event,
 			scan.Claimed(got, part, token)
 			return nil
 		}
-		rejected := markerr.AsRejected(settleError(err, true))
+		rejected := event.AsRejected(settleError(err, true))
 		if rejected == nil {
 			return err
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestOwnTableReadsRetryTimesInAnyFormat(t *testing.T) {
@@ -32,8 +32,8 @@ func TestOwnTableReadsRetryTimesInAnyFormat(t *testing.T) {
 		}
 	}
 	s := open(t, path, ownTable())
-	require.ElementsMatch(t, want, ids(fetch(t, s, relay.Fetch{})))
-	rows, err := s.List(t.Context(), relay.Filter{})
+	require.ElementsMatch(t, want, ids(fetch(t, s, event.Fetch{})))
+	rows, err := s.List(t.Context(), event.Filter{})
 	require.NoError(t, err)
 	for _, r := range rows {
 		require.InDelta(t, time.Hour, time.Until(r.NextRetryAt).Abs(), float64(10*time.Minute), r.ID)

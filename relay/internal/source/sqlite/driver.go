@@ -14,7 +14,7 @@ import (
 	driver "modernc.org/sqlite"
 	lib "modernc.org/sqlite/lib"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -26,7 +26,7 @@ import (
 type tableDriver struct {
 	loc     location
 	file    os.FileInfo // of the file that is open
-	options relay.StoreOptions
+	options event.StoreOptions
 	table   atomic.Pointer[layout]
 	notices []string
 	read    *sql.DB // snapshots; blocks nobody
@@ -43,7 +43,7 @@ type tableDriver struct {
 
 // TableAccess connects on behalf of the relay's store. It is not for use by applications.
 // Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
-func TableAccess(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+func TableAccess(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 	o = table.WithDefaults(o)
 	loc, err := parseURL(o.URL)
 	if err != nil {
@@ -172,10 +172,10 @@ func (s *tableDriver) bound(ctx context.Context) (context.Context, context.Cance
 
 // setup turns what SQLite says while opening into an error that names the next step.
 func (s *tableDriver) setup(err error) error {
-	if relay.AsSetup(err) != nil {
+	if event.AsSetup(err) != nil {
 		return err
 	}
-	e := &relay.SetupError{Thing: fmt.Sprintf("file %q", s.loc.path), Err: err}
+	e := &event.SetupError{Thing: fmt.Sprintf("file %q", s.loc.path), Err: err}
 	var code int
 	var se *driver.Error
 	if errors.As(err, &se) {
@@ -186,18 +186,18 @@ func (s *tableDriver) setup(err error) error {
 		if _, dirErr := os.Stat(filepath.Dir(s.loc.path)); !errors.Is(dirErr, os.ErrNotExist) {
 			return (&backend.MissingError{File: true, Err: err}).Setup(e.Thing, "does not exist")
 		}
-		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "its directory does not exist", "correct database.url"
+		e.Kind, e.Reason, e.Fix = event.SetupNotFound, "its directory does not exist", "correct database.url"
 	case errors.Is(err, os.ErrPermission), code == lib.SQLITE_PERM, code == lib.SQLITE_AUTH:
-		e.Kind, e.Reason, e.Fix = relay.SetupPermission, "cannot be opened", "give the relay's user read and write permission on the file and its directory"
+		e.Kind, e.Reason, e.Fix = event.SetupPermission, "cannot be opened", "give the relay's user read and write permission on the file and its directory"
 	case code == lib.SQLITE_READONLY, code == lib.SQLITE_CANTOPEN:
-		e.Kind, e.Reason = relay.SetupPermission, "cannot be written"
+		e.Kind, e.Reason = event.SetupPermission, "cannot be written"
 		e.Fix = "give the relay's user write permission on the file and its directory, which holds the write-ahead log"
 	case code == lib.SQLITE_NOTADB:
-		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "is not a SQLite database", "correct database.url"
+		e.Kind, e.Reason, e.Fix = event.SetupUsage, "is not a SQLite database", "correct database.url"
 	case code == lib.SQLITE_CORRUPT:
-		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "is corrupt", "stop its writers, copy the file and its write-ahead log, and run PRAGMA integrity_check on the copy\nrestoring a backup loses later writes, and repeats events sent since"
+		e.Kind, e.Reason, e.Fix = event.SetupUsage, "is corrupt", "stop its writers, copy the file and its write-ahead log, and run PRAGMA integrity_check on the copy\nrestoring a backup loses later writes, and repeats events sent since"
 	case code == lib.SQLITE_BUSY, code == lib.SQLITE_LOCKED:
-		e.Kind, e.Reason = relay.SetupConflict, "is locked by another process"
+		e.Kind, e.Reason = event.SetupConflict, "is locked by another process"
 		e.Fix = "wait for that process to finish its transaction\nor raise busy_timeout in database.url"
 	default:
 		return fmt.Errorf("open %s: %w", s.loc.path, err)

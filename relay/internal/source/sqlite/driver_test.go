@@ -3,7 +3,7 @@ package sqlite
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table"
 )
 
@@ -16,9 +16,9 @@ type testStore struct {
 type behind struct{ *tableDriver }
 
 // openWithDriver is Open.
-func openWithDriver(ctx context.Context, o relay.StoreOptions) (*testStore, error) {
+func openWithDriver(ctx context.Context, o event.StoreOptions) (*testStore, error) {
 	var driver *tableDriver
-	s, err := table.OpenPlain(ctx, func(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+	s, err := table.OpenPlain(ctx, func(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 		d, err := TableAccess(ctx, o)
 		driver, _ = d.(*tableDriver)
 		return d, err

@@ -7,31 +7,31 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
 )
 
 // Fetch implements table.Scanner.
-func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (got relay.Fetched, err error) {
+func (s *tableDriver) Fetch(ctx context.Context, f event.Fetch) (got event.Fetched, err error) {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
 	l := s.layout()
-	if f, _ = l.Claims.Begin(f); l.claim == relay.ClaimRows {
+	if f, _ = l.Claims.Begin(f); l.claim == event.ClaimRows {
 		got, err = s.claimRows(ctx, f)
 	} else {
 		got, err = s.readRows(ctx, f)
 	}
 	if err != nil && strings.Contains(err.Error(), "no such index") { // It was dropped, perhaps for a better one.
-		got, err = relay.Fetched{More: true}, s.replan(ctx)
+		got, err = event.Fetched{More: true}, s.replan(ctx)
 	}
 	if err != nil {
-		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
+		return event.Fetched{}, fmt.Errorf("read events: %w", err)
 	}
 	return l.Claims.End(got), nil
 }
 
-func (s *tableDriver) readRows(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (s *tableDriver) readRows(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	got, err := s.Scanner.Fetch(ctx, &s.scanDB, &s.layout().scan, f)
 	if err != nil {
 		return got, err
@@ -39,7 +39,7 @@ func (s *tableDriver) readRows(ctx context.Context, f relay.Fetch) (relay.Fetche
 	// A row that was missing from its index may be older than a row of its key in this result.
 	if changed, err := s.reindex(ctx, false); changed || err != nil {
 		_ = s.Rescan(ctx)
-		return relay.Fetched{More: true}, err
+		return event.Fetched{More: true}, err
 	}
 	return got, nil
 }
@@ -66,7 +66,7 @@ func (l *layout) describeScan() {
 		l.scan.Retries = []scan.Source{{From: l.rest, Where: where}}
 	}
 	for _, b := range l.is.BlockingStates {
-		if b.State != relay.StateDead {
+		if b.State != event.StateDead {
 			b.Condition = l.alive(b.Condition)
 		} else if l.own { // In its retry index, the time tells dead rows from the others.
 			b.Condition += " AND " + col(l.cols.NextRetryAt) + " = " + lit(never)

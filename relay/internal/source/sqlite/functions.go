@@ -9,7 +9,7 @@ import (
 
 	sqlite "modernc.org/sqlite"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
 )
 
@@ -27,7 +27,7 @@ var laneDriver = sync.OnceValue(func() string {
 			if !isText || !isNumber {
 				return nil, fmt.Errorf("postrider_lane(%T, %T): want a string and a number", args[0], args[1])
 			}
-			return int64(relay.LaneOf(key, int32(n))), nil
+			return int64(event.LaneOf(key, int32(n))), nil
 		},
 	})
 	// A token is a blob, so keys compare by their UTF-8 bytes whatever the column's collation and the file's encoding.

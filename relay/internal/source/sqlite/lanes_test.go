@@ -12,6 +12,8 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/schema"
 )
@@ -19,16 +21,16 @@ import (
 const testLanes = 16
 
 // eachLane returns the keys of a table, lane by lane.
-func eachLane(t *testing.T, path string, table relay.Table) []string {
+func eachLane(t *testing.T, path string, table event.Table) []string {
 	t.Helper()
-	return relaytest.EachLane(t, open(t, path, table, func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes }), testLanes)
+	return relaytest.EachLane(t, open(t, path, table, func(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, testLanes }), testLanes)
 }
 
 func TestLanes_Refused(t *testing.T) {
 	t.Parallel()
 	path, _ := newFile(t, "")
-	_, err := openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Table: ownTable(), Claim: relay.ClaimLanes})
-	require.Equal(t, relay.SetupUsage, relay.AsSetup(err).Kind)
+	_, err := openWithDriver(t.Context(), event.StoreOptions{URL: "sqlite:" + path, Table: ownTable(), Claim: event.ClaimLanes})
+	require.Equal(t, event.SetupUsage, event.AsSetup(err).Kind)
 	s := open(t, path, ownTable())
 	require.ErrorContains(t, s.Own(t.Context(), nil), "claim: single")
 }
@@ -58,7 +60,7 @@ func TestLanes_NoKey(t *testing.T) {
 		INSERT INTO events (key, payload) SELECT NULL, '{}' FROM json_each('[1,2,3,4,5,6,7,8,9]');
 		INSERT INTO events (key, payload) VALUES (42, '{}'), (x'6162', '{}'), (1.5, '{}')`)
 	require.NoError(t, db.PingContext(t.Context()))
-	table := relay.Table{Name: "events", AfterSend: "delete", Columns: relay.Columns{ID: "id", MessageKey: "key", Payload: "payload"}}
+	table := event.Table{Name: "events", AfterSend: "delete", Columns: event.Columns{ID: "id", MessageKey: "key", Payload: "payload"}}
 	require.ElementsMatch(t, []string{"1", "2", "3", "4", "5", "6", "7", "8", "9", "42", "ab", "1.5"}, eachLane(t, path, table))
 }
 
@@ -66,10 +68,10 @@ func TestLanes_NoKey(t *testing.T) {
 func TestLanes_AllAreFree(t *testing.T) {
 	t.Parallel()
 	path, _ := newFile(t, "")
-	s := open(t, path, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, 2 })
-	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 0}, {Lane: 1}}))
+	s := open(t, path, ownTable(), func(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, 2 })
+	require.NoError(t, s.Own(t.Context(), []event.OwnLane{{Lane: 0}, {Lane: 1}}))
 	require.Empty(t, s.layout().Lanes.Filter("lane"))
-	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 1}}))
+	require.NoError(t, s.Own(t.Context(), []event.OwnLane{{Lane: 1}}))
 	require.Contains(t, s.layout().Lanes.Filter("lane"), "IN (1)")
 }
 
@@ -78,24 +80,24 @@ func TestLanes_AllAreFree(t *testing.T) {
 func TestLanes_Skips(t *testing.T) {
 	t.Parallel()
 	path, db := newFile(t, "")
-	s := open(t, path, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, 2 })
-	hot := relay.LaneOf("hot", 2)
-	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 1 - hot}}))
+	s := open(t, path, ownTable(), func(o *event.StoreOptions) { o.Claim, o.Lanes = event.ClaimLanes, 2 })
+	hot := event.LaneOf("hot", 2)
+	require.NoError(t, s.Own(t.Context(), []event.OwnLane{{Lane: 1 - hot}}))
 	writeHot(t, db)
 	stopClock(s)
-	require.Empty(t, fetch(t, s, relay.Fetch{}))
+	require.Empty(t, fetch(t, s, event.Fetch{}))
 	_, err := db.ExecContext(t.Context(), "UPDATE outbox_events SET aggregate_id = 'k' WHERE id = 7")
 	require.NoError(t, err)
-	require.NotEqual(t, hot, relay.LaneOf("k", 2))
-	require.Empty(t, fetch(t, s, relay.Fetch{}), "the row is skipped")
-	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: hot}}))
-	require.Equal(t, []string{"hot-1"}, ids(fetch(t, s, relay.Fetch{Limit: 1})))
+	require.NotEqual(t, hot, event.LaneOf("k", 2))
+	require.Empty(t, fetch(t, s, event.Fetch{}), "the row is skipped")
+	require.NoError(t, s.Own(t.Context(), []event.OwnLane{{Lane: hot}}))
+	require.Equal(t, []string{"hot-1"}, ids(fetch(t, s, event.Fetch{Limit: 1})))
 }
 
 // unmarking is a store whose marks never arrive.
 type unmarking struct{ *testStore }
 
-func (unmarking) Settle(context.Context, []relay.Outcome) ([]relay.RowID, error) {
+func (unmarking) Settle(context.Context, []event.Outcome) ([]event.RowID, error) {
 	return nil, errors.New("not now")
 }
 
@@ -108,13 +110,13 @@ func TestCase_C13_progress_does_not_meet_the_new_row(t *testing.T) {
 status TEXT DEFAULT 'NEW', retry_count INT DEFAULT 0, next_retry_at TEXT)`)
 	kafka := relaytest.NewFakeKafka(1)
 	group := relaytest.NewFakeGroup(kafka, testLanes, 100*time.Millisecond, time.Second)
-	run := func(wrap func(*testStore) relay.Store) (kill func()) {
-		s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Table: plain("o"), Claim: relay.ClaimLanes, Lanes: testLanes})
+	run := func(wrap func(*testStore) event.Store) (kill func()) {
+		s, err := openWithDriver(t.Context(), event.StoreOptions{URL: "sqlite:" + path, Name: "test", Table: plain("o"), Claim: event.ClaimLanes, Lanes: testLanes})
 		require.NoError(t, err)
 		member := group.Member()
 		sink := member.Transactions(relaytest.FakeSinkOptions{}, nil)
-		r := relay.New(relay.Options{Store: wrap(s), Claim: relay.ClaimLanes, Lanes: member, LaneCount: testLanes, Flows: []relay.Sink{sink},
-			Router: relay.Router{Default: relay.MustTemplate("t")}, DrainTimeout: 100 * time.Millisecond})
+		r := engine.New(engine.Options{Store: wrap(s), Claim: event.ClaimLanes, Lanes: member, LaneCount: testLanes, Flows: []event.Sink{sink},
+			Router: record.Router{Default: record.MustTemplate("t")}, DrainTimeout: 100 * time.Millisecond})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { _ = r.Run(ctx); close(done) }()
@@ -139,12 +141,12 @@ status TEXT DEFAULT 'NEW', retry_count INT DEFAULT 0, next_retry_at TEXT)`)
 	}
 	_, err := db.ExecContext(t.Context(), "INSERT INTO o (event_id, aggregate_id, payload) VALUES ('old', 'k', '')")
 	require.NoError(t, err)
-	kill := run(func(s *testStore) relay.Store { return unmarking{s} })
+	kill := run(func(s *testStore) event.Store { return unmarking{s} })
 	arrives("old")
 	kill()
 	_, err = db.ExecContext(t.Context(), "DELETE FROM o; INSERT INTO o (event_id, aggregate_id, payload) VALUES ('new', 'k', '')")
 	require.NoError(t, err)
-	kill = run(func(s *testStore) relay.Store { return s })
+	kill = run(func(s *testStore) event.Store { return s })
 	defer kill()
 	arrives("old", "new")
 }

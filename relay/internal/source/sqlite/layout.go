@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -25,10 +25,10 @@ type layout struct {
 	is            state.Conditions
 	table         string
 	catalog       catalog
-	cols          relay.Columns // resolved, "" where the table has none
+	cols          event.Columns // resolved, "" where the table has none
 	own           bool
 	delete        bool // sent rows are deleted
-	claim         relay.ClaimMode
+	claim         event.ClaimMode
 	prefix        string // of event ids
 	guarded       bool   // ids may name another row later: marks are conditional on the event id too
 	clocks        map[string]clock
@@ -52,7 +52,7 @@ func col(name string) string {
 func lit(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
 
 // list writes row ids, which must be integers, for IN. It uses JSON so that there is no limit on how many.
-func list(rows []relay.RowID) string {
+func list(rows []event.RowID) string {
 	return "SELECT value FROM json_each(" + lit("["+backend.IntegerList(rows)+"]") + ")"
 }
 
@@ -86,7 +86,7 @@ func (s *tableDriver) findTable(ctx context.Context) error {
 	return nil
 }
 
-// newLayout makes the checks that only SQLite needs. Every problem is a *relay.SetupError.
+// newLayout makes the checks that only SQLite needs. Every problem is a *event.SetupError.
 func newLayout(ctx context.Context, db *sql.DB, c catalog, t *table.Layout) (*layout, error) {
 	o := t.Options
 	l := &layout{Layout: t, table: col(c.name), catalog: c, cols: t.Columns, own: o.Table.Own, delete: o.Table.AfterSend == "delete",
@@ -123,7 +123,7 @@ func missingTable(name string, near []string) error {
 	return new(backend.MissingError).Setup(fmt.Sprintf("table %q", name), reason)
 }
 
-// tag is relay.Event.Tag as text, or NULL. prefix qualifies the columns.
+// tag is event.Event.Tag as text, or NULL. prefix qualifies the columns.
 func (l *layout) tag(prefix string) string {
 	tag := sqlstore.TagExpr(outbox.SQLite, &l.cols, l.claim, func(name string) backend.Ref { return backend.Ref{Expr: prefix + col(name)} })
 	if tag == "" {

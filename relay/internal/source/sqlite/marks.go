@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
@@ -33,24 +33,24 @@ const (
 	markEventHex
 )
 
-func (l *layout) encode(outs []relay.Outcome) (string, error) {
+func (l *layout) encode(outs []event.Outcome) (string, error) {
 	rows := make([][]any, len(outs))
 	for i, o := range outs {
-		event := strings.TrimPrefix(o.EventID, l.prefix)
-		row := []any{json.Number(o.Row), state.Word(l.Values, o.From), state.Word(l.Values, o.State), "N", o.Claim, event, 0, "+0 seconds", nil, nil, nil, nil, o.Tag}
+		eventID := strings.TrimPrefix(o.EventID, l.prefix)
+		row := []any{json.Number(o.Row), state.Word(l.Values, o.From), state.Word(l.Values, o.State), "N", o.Claim, eventID, 0, "+0 seconds", nil, nil, nil, nil, o.Tag}
 		if l.guarded {
-			row = append(row, fmt.Sprintf("%X", event)) // JSON cannot carry a binary id
+			row = append(row, fmt.Sprintf("%X", eventID)) // JSON cannot carry a binary id
 		}
 		if o.Attempt {
 			row[markAttempt] = 1
 		}
 		switch o.State {
-		case relay.StateSent:
+		case event.StateSent:
 			row[markKind] = "S"
 			row[markTopic], row[markPartition], row[markOffset] = o.Receipt.Topic, o.Receipt.Partition, o.Receipt.Offset
-		case relay.StateFailed:
+		case event.StateFailed:
 			row[markKind], row[markDelay], row[markError] = "F", l.delay(o.RetryAfter), errorText(o.LastError)
-		case relay.StateDead:
+		case event.StateDead:
 			row[markKind], row[markError] = "D", errorText(o.LastError)
 		}
 		rows[i] = row
@@ -86,7 +86,7 @@ func given(field int) string { return fmt.Sprintf("(postrider_v ->> %d)", field)
 func (l *layout) markWhere() string {
 	where := append([]string{"t.rowid = " + given(markRow)}, l.guard()...)
 	same := l.asRead()
-	if l.claim != relay.ClaimLanes || len(same) == 0 {
+	if l.claim != event.ClaimLanes || len(same) == 0 {
 		return strings.Join(append(where, same...), " AND ")
 	}
 	return fmt.Sprintf("%s AND iif(%s = 'S', %s, %s)", strings.Join(where, " AND "), given(markKind), l.is.Unsettled, strings.Join(same, " AND "))
@@ -98,7 +98,7 @@ func (l *layout) asRead() (where []string) {
 		where = append(where, "t."+col(l.cols.Status)+" = "+given(markFrom))
 	}
 	switch {
-	case l.claim == relay.ClaimRows:
+	case l.claim == event.ClaimRows:
 		where = append(where, fmt.Sprintf("(CAST(t.%s AS TEXT) = %[2]s OR %[2]s = '' AND %[3]s = 'S')", col(l.ClaimColumn()), given(markClaim), given(markKind)))
 	case l.cols.NextRetryAt != "":
 		// A row was due when it was read. One that says FAILED already, and was FAILED then, is told by

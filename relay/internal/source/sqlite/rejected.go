@@ -10,8 +10,7 @@ import (
 	sqlite "modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -22,7 +21,7 @@ func settleError(err error, triggers bool) error {
 		switch code := e.Code() & 0xff; {
 		case code == sqlite3.SQLITE_CONSTRAINT, code == sqlite3.SQLITE_TOOBIG, code == sqlite3.SQLITE_MISMATCH,
 			code == sqlite3.SQLITE_ERROR && triggers:
-			err = &markerr.RejectedError{Err: err}
+			err = &event.RejectedError{Err: err}
 		}
 	}
 	return fmt.Errorf("mark events: %w", err)
@@ -53,7 +52,7 @@ func (s *tableDriver) markTx(ctx context.Context, f func(ctx context.Context, tx
 }
 
 // verify rejects rows whose mark a trigger has skipped or undone.
-func (l *layout) verify(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, lost []relay.RowID) error {
+func (l *layout) verify(ctx context.Context, tx *sql.Tx, outs []event.Outcome, lost []event.RowID) error {
 	undone := "0"
 	if l.cols.Status != "" {
 		undone = fmt.Sprintf("%[1]s <> 'N' AND t.%[2]s <> %[3]s AND t.%[2]s = %[4]s", given(markKind), col(l.cols.Status), given(markState), given(markFrom))
@@ -69,5 +68,5 @@ func (l *layout) verify(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, l
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	return &markerr.RejectedError{Err: markerr.ErrNoEffect, Rows: ids}
+	return &event.RejectedError{Err: event.ErrNoEffect, Rows: ids}
 }

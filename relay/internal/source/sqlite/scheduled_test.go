@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestDiscard_ReportsAnEventThatCameDueBeforeTheCommit(t *testing.T) {
@@ -25,7 +25,7 @@ func TestDiscard_ReportsAnEventThatCameDueBeforeTheCommit(t *testing.T) {
 		defer func() { time.Sleep(time.Until(due) + 5*time.Millisecond) }() // a slow commit
 		return exec(ctx, query, args...)
 	}
-	done, _, err := a.Discard(t.Context(), relay.Filter{EventIDs: []string{"e1"}}, "test", false)
+	done, _, err := a.Discard(t.Context(), event.Filter{EventIDs: []string{"e1"}}, "test", false)
 	if done == 0 && err == nil {
 		t.Skip("the event came due before the statement")
 	}
@@ -46,7 +46,7 @@ func TestScheduleIndex_IsUsedAndNoLongerOffered(t *testing.T) {
 	_, err = db.ExecContext(t.Context(), "DROP INDEX postrider_scheduled")
 	require.NoError(t, err)
 	write(t, db, "k-1")
-	_, err = s.Fetch(t.Context(), relay.Fetch{Limit: 1})
+	_, err = s.Fetch(t.Context(), event.Fetch{Limit: 1})
 	require.NoError(t, err)
-	require.Equal(t, []string{"k-1"}, ids(fetch(t, s, relay.Fetch{Limit: 1})), "a running relay goes on without the index")
+	require.Equal(t, []string{"k-1"}, ids(fetch(t, s, event.Fetch{Limit: 1})), "a running relay goes on without the index")
 }

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // Settle writes outcomes in one transaction: one set-based UPDATE, and one DELETE where sent rows are
 // deleted. A row that is no longer as it was read is left alone and returned as lost.
-func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+func (s *tableDriver) Settle(ctx context.Context, outs []event.Outcome) ([]event.RowID, error) {
 	if len(outs) == 0 {
 		return nil, nil
 	}
@@ -20,7 +20,7 @@ func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) ([]relay
 	if err != nil {
 		return nil, fmt.Errorf("mark events: %w", err)
 	}
-	var lost []relay.RowID
+	var lost []event.RowID
 	err = s.markTx(ctx, func(ctx context.Context, tx *sql.Tx, triggers bool) error {
 		for _, m := range marks {
 			missed, err := s.mark(ctx, tx, m)
@@ -43,22 +43,22 @@ func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) ([]relay
 // marking is one statement and the outcomes it is for.
 type marking struct {
 	query string
-	outs  []relay.Outcome
+	outs  []event.Outcome
 }
 
 // marks sorts outcomes by statement. An unclaimed row that goes back unsent needs none: it is as it was.
-func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
+func (s *tableDriver) marks(outs []event.Outcome) ([]marking, error) {
 	l := s.layout()
-	var update, remove, check []relay.Outcome
+	var update, remove, check []event.Outcome
 	writes := len(l.sets()) > 0
 	for _, o := range outs {
 		if _, err := l.scan.IDs.Number(o.Row); err != nil {
 			return nil, err
 		}
 		switch {
-		case o.State == relay.StateSent && l.delete:
+		case o.State == event.StateSent && l.delete:
 			remove = append(remove, o)
-		case o.State == relay.StateNew && o.Claim == "":
+		case o.State == event.StateNew && o.Claim == "":
 		case writes:
 			update = append(update, o)
 		default: // nothing can be written; is the row there?
@@ -79,7 +79,7 @@ func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
 }
 
 // mark runs one statement and returns the rows that it did not find as they were read.
-func (s *tableDriver) mark(ctx context.Context, tx *sql.Tx, m marking) ([]relay.RowID, error) {
+func (s *tableDriver) mark(ctx context.Context, tx *sql.Tx, m marking) ([]event.RowID, error) {
 	l := s.layout()
 	text, err := l.encode(m.outs)
 	if err != nil {
@@ -89,15 +89,15 @@ func (s *tableDriver) mark(ctx context.Context, tx *sql.Tx, m marking) ([]relay.
 	if err != nil {
 		return nil, err
 	}
-	done := make(map[relay.RowID]bool, len(marked))
+	done := make(map[event.RowID]bool, len(marked))
 	for _, id := range marked {
 		done[id] = true
 	}
 	if len(done) == len(m.outs) {
 		return nil, nil
 	}
-	missed := slices.DeleteFunc(slices.Clone(m.outs), func(o relay.Outcome) bool { return done[o.Row] })
-	return l.Lost(&l.is, missed, func(ids []relay.RowID, condition string) ([]relay.RowID, error) {
+	missed := slices.DeleteFunc(slices.Clone(m.outs), func(o event.Outcome) bool { return done[o.Row] })
+	return l.Lost(&l.is, missed, func(ids []event.RowID, condition string) ([]event.RowID, error) {
 		return backend.RowIDs(ctx, tx, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid IN (%s) AND %s", l.table, list(ids), condition))
 	})
 }

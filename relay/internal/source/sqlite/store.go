@@ -3,25 +3,25 @@ package sqlite
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table"
 )
 
 var (
-	_ relay.LaneStore = (*Store)(nil)
-	_ relay.Admin     = (*Store)(nil)
+	_ event.LaneStore = (*Store)(nil)
+	_ event.Admin     = (*Store)(nil)
 )
 
-// Store is an outbox table in a SQLite file. It implements relay.LaneStore, relay.Admin and relay.UnknownCounter, and its
+// Store is an outbox table in a SQLite file. It implements event.LaneStore, event.Admin and event.UnknownCounter, and its
 // methods may be called from several goroutines.
 type Store struct{ *store }
 
 // store keeps the embedded field from being exported.
 type store = table.Store
 
-// Open connects and checks the table. A problem that an operator must solve is a *relay.SetupError.
+// Open connects and checks the table. A problem that an operator must solve is a *event.SetupError.
 // It creates no file and no table. Unless o.ReadOnly, it switches the file to write-ahead logging.
-func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
+func Open(ctx context.Context, o event.StoreOptions) (*Store, error) {
 	s, err := table.OpenPlain(ctx, TableAccess, o)
 	if err != nil {
 		return nil, err

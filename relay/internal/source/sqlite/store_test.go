@@ -12,22 +12,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/schema"
 )
 
 // ownTable is the table of preset postrider.
-func ownTable() relay.Table {
-	return relay.Table{
+func ownTable() event.Table {
+	return event.Table{
 		Name: "outbox_events", Own: true,
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
 			EventType: "event_type", Topic: "topic", MessageKey: "message_key", Payload: "payload", Headers: "headers",
 			Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at", LastError: "last_error",
 			CreatedAt: "created_at", UpdatedAt: "updated_at", SentAt: "sent_at",
 			KafkaTopic: "kafka_topic", KafkaPartition: "kafka_partition", KafkaOffset: "kafka_offset",
 		},
-		States: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
+		States: event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
 	}
 }
 
@@ -46,10 +46,10 @@ func newFile(t *testing.T, ddl string) (path string, db *sql.DB) {
 	return path, db
 }
 
-func open(t *testing.T, path string, table relay.Table, change ...func(*relay.StoreOptions)) *testStore {
+func open(t *testing.T, path string, table event.Table, change ...func(*event.StoreOptions)) *testStore {
 	t.Helper()
 	// With a stopped clock, one Fetch surveys the whole table, which is slow under the race detector.
-	o := relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Relay: "relay-1", Table: table, StatementTimeout: 10 * time.Minute}
+	o := event.StoreOptions{URL: "sqlite:" + path, Name: "test", Relay: "relay-1", Table: table, StatementTimeout: 10 * time.Minute}
 	for _, f := range change {
 		f(&o)
 	}
@@ -69,7 +69,7 @@ VALUES (?, 'order', ?, 'OrderCreated', '{}')`, id, key)
 	}
 }
 
-func fetch(t *testing.T, s *testStore, f relay.Fetch) []*relay.Event {
+func fetch(t *testing.T, s *testStore, f event.Fetch) []*event.Event {
 	t.Helper()
 	if f.Limit == 0 {
 		f.Limit = 100
@@ -82,7 +82,7 @@ func fetch(t *testing.T, s *testStore, f relay.Fetch) []*relay.Event {
 	return got.Events
 }
 
-func ids(evs []*relay.Event) []string {
+func ids(evs []*event.Event) []string {
 	out := []string{}
 	for _, e := range evs {
 		out = append(out, e.ID)
@@ -90,20 +90,20 @@ func ids(evs []*relay.Event) []string {
 	return out
 }
 
-func outcome(e *relay.Event, s relay.State) relay.Outcome {
-	o := relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: s}
+func outcome(e *event.Event, s event.State) event.Outcome {
+	o := event.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: s}
 	switch s {
-	case relay.StateSent:
-		o.Receipt = relay.Receipt{Topic: "orders", Partition: 2, Offset: 41}
-	case relay.StateFailed:
+	case event.StateSent:
+		o.Receipt = event.Receipt{Topic: "orders", Partition: 2, Offset: 41}
+	case event.StateFailed:
 		o.Attempt, o.RetryAfter, o.LastError = true, time.Hour, "[retriable] TEST: no"
-	case relay.StateDead:
+	case event.StateDead:
 		o.Attempt, o.LastError = true, "[permanent] TEST: never"
 	}
 	return o
 }
 
-func settle(t *testing.T, s *testStore, outs ...relay.Outcome) {
+func settle(t *testing.T, s *testStore, outs ...event.Outcome) {
 	t.Helper()
 	lost, err := s.Settle(t.Context(), outs)
 	require.NoError(t, err)
@@ -115,12 +115,12 @@ func TestStore_reads_and_settles(t *testing.T) {
 	path, db := newFile(t, "")
 	s := open(t, path, ownTable())
 	write(t, db, "a-1", "a-2", "b-1")
-	evs := fetch(t, s, relay.Fetch{})
+	evs := fetch(t, s, event.Fetch{})
 	require.Equal(t, []string{"a-1", "a-2", "b-1"}, ids(evs))
-	require.Equal(t, relay.StateNew, evs[0].State)
+	require.Equal(t, event.StateNew, evs[0].State)
 	require.WithinDuration(t, time.Now(), evs[0].CreatedAt, time.Minute)
-	settle(t, s, outcome(evs[0], relay.StateSent), outcome(evs[1], relay.StateFailed), outcome(evs[2], relay.StateDead))
-	require.Empty(t, fetch(t, s, relay.Fetch{}))
+	settle(t, s, outcome(evs[0], event.StateSent), outcome(evs[1], event.StateFailed), outcome(evs[2], event.StateDead))
+	require.Empty(t, fetch(t, s, event.Fetch{}))
 	ds, err := s.Doubts(t.Context(), 10)
 	require.NoError(t, err)
 	require.Len(t, ds, 2)
@@ -129,18 +129,18 @@ func TestStore_reads_and_settles(t *testing.T) {
 	row, found, err := s.Get(t.Context(), "a-1")
 	require.NoError(t, err)
 	require.True(t, found)
-	require.Equal(t, relay.StateSent, row.State)
-	require.Equal(t, &relay.Receipt{Topic: "orders", Partition: 2, Offset: 41}, row.Receipt)
+	require.Equal(t, event.StateSent, row.State)
+	require.Equal(t, &event.Receipt{Topic: "orders", Partition: 2, Offset: 41}, row.Receipt)
 	c, err := s.Counts(t.Context(), 100)
 	require.NoError(t, err)
-	require.Equal(t, relay.Count{Value: 1, Exact: true}, c.Failed)
-	require.Equal(t, relay.Count{Value: 1, Exact: true}, c.Dead)
-	require.Equal(t, relay.Count{Value: 2, Exact: true}, c.BlockedKeys)
-	done, skipped, err := s.Retry(t.Context(), relay.Filter{}, false)
+	require.Equal(t, event.Count{Value: 1, Exact: true}, c.Failed)
+	require.Equal(t, event.Count{Value: 1, Exact: true}, c.Dead)
+	require.Equal(t, event.Count{Value: 2, Exact: true}, c.BlockedKeys)
+	done, skipped, err := s.Retry(t.Context(), event.Filter{}, false)
 	require.NoError(t, err)
 	require.EqualValues(t, 2, done)
 	require.Zero(t, skipped, "sent rows are not on their way")
-	require.Equal(t, []string{"a-2", "b-1"}, ids(fetch(t, s, relay.Fetch{})))
+	require.Equal(t, []string{"a-2", "b-1"}, ids(fetch(t, s, event.Fetch{})))
 }
 
 // What SQLite keeps is what comes: bytes, text with NUL, numbers digit by digit.
@@ -154,7 +154,7 @@ func TestStore_keeps_payloads(t *testing.T) {
 VALUES (?, 'order', 'k', 'OrderCreated', ?)`, fmt.Sprint(i), p)
 		require.NoError(t, err)
 	}
-	evs := fetch(t, s, relay.Fetch{})
+	evs := fetch(t, s, event.Fetch{})
 	require.Len(t, evs, 6)
 	require.Equal(t, []byte{0, 255, 1}, evs[0].Payload)
 	require.Equal(t, []byte("a\x00b"), evs[1].Payload)
@@ -171,26 +171,26 @@ func TestOpen_faults(t *testing.T) {
 	require.NoError(t, os.WriteFile(garbage, []byte(strings.Repeat("not a database ", 1000)), 0o600))
 	for _, c := range []struct {
 		name, url string
-		table     func(*relay.Table)
-		kind      relay.SetupKind
+		table     func(*event.Table)
+		kind      event.SetupKind
 		says      string
 	}{
-		{"missing directory", "sqlite:/nowhere/at/all.db", nil, relay.SetupNotFound, "directory does not exist"},
-		{"missing file", "sqlite:" + path + "x", nil, relay.SetupNotFound, "does not exist"},
-		{"not a database", "sqlite:" + garbage, nil, relay.SetupUsage, "is not a SQLite database"},
-		{"memory", "sqlite::memory:", nil, relay.SetupUsage, "memory"},
-		{"unknown option", "sqlite:" + path + "?mode=ro", nil, relay.SetupUsage, `option "mode"`},
-		{"missing table", "sqlite:" + path, func(t *relay.Table) { t.Name = "outbox" }, relay.SetupNotFound,
+		{"missing directory", "sqlite:/nowhere/at/all.db", nil, event.SetupNotFound, "directory does not exist"},
+		{"missing file", "sqlite:" + path + "x", nil, event.SetupNotFound, "does not exist"},
+		{"not a database", "sqlite:" + garbage, nil, event.SetupUsage, "is not a SQLite database"},
+		{"memory", "sqlite::memory:", nil, event.SetupUsage, "memory"},
+		{"unknown option", "sqlite:" + path + "?mode=ro", nil, event.SetupUsage, `option "mode"`},
+		{"missing table", "sqlite:" + path, func(t *event.Table) { t.Name = "outbox" }, event.SetupNotFound,
 			"the file has inbox_events, inbox_horizon, inbox_parked, inbox_watermarks, outbox_events"},
-		{"missing column", "sqlite:" + path, func(t *relay.Table) { t.Columns.Payload = "body|data" },
-			relay.SetupUsage, `no column "body" or "data" for payload`},
-		{"missing columns", "sqlite:" + path, func(t *relay.Table) { t.Columns.Topic, t.Columns.MessageKey = "dest", "k" },
-			relay.SetupUsage, `no column "dest" for topic, "k" for message_key (it has`},
-		{"time zone", "sqlite:" + path, func(t *relay.Table) { t.TimeZone = "Asia/Shanghai" }, relay.SetupUsage,
+		{"missing column", "sqlite:" + path, func(t *event.Table) { t.Columns.Payload = "body|data" },
+			event.SetupUsage, `no column "body" or "data" for payload`},
+		{"missing columns", "sqlite:" + path, func(t *event.Table) { t.Columns.Topic, t.Columns.MessageKey = "dest", "k" },
+			event.SetupUsage, `no column "dest" for topic, "k" for message_key (it has`},
+		{"time zone", "sqlite:" + path, func(t *event.Table) { t.TimeZone = "Asia/Shanghai" }, event.SetupUsage,
 			"supports only UTC"},
-		{"word that the CHECK refuses", "sqlite:" + path, func(t *relay.Table) { t.States.Dead = "GIVEN UP" },
-			relay.SetupUsage, `does not allow "GIVEN UP"`},
-		{"no status", "sqlite:" + path, func(t *relay.Table) { t.Columns.Status = "" }, relay.SetupUsage,
+		{"word that the CHECK refuses", "sqlite:" + path, func(t *event.Table) { t.States.Dead = "GIVEN UP" },
+			event.SetupUsage, `does not allow "GIVEN UP"`},
+		{"no status", "sqlite:" + path, func(t *event.Table) { t.Columns.Status = "" }, event.SetupUsage,
 			"no status column"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -199,8 +199,8 @@ func TestOpen_faults(t *testing.T) {
 			if c.table != nil {
 				c.table(&table)
 			}
-			_, err := openWithDriver(t.Context(), relay.StoreOptions{URL: c.url, Table: table})
-			e := relay.AsSetup(err)
+			_, err := openWithDriver(t.Context(), event.StoreOptions{URL: c.url, Table: table})
+			e := event.AsSetup(err)
 			require.NotNil(t, e, "%v", err)
 			require.Equal(t, c.kind, e.Kind, "%v", err)
 			require.ErrorContains(t, err, c.says)

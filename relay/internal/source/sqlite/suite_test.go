@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -23,9 +23,9 @@ import (
 type kind struct {
 	name   string
 	ddl    string
-	table  relay.Table
+	table  event.Table
 	traits relaytest.Traits
-	claims []relay.ClaimMode
+	claims []event.ClaimMode
 }
 
 // The PostgreSQL article's table as one would write it for SQLite: a time for every row, no
@@ -58,9 +58,9 @@ const scheduleIndexDDL = `CREATE INDEX postrider_scheduled ON outbox_events (sta
 	WHEN next_retry_at IS NOT NULL THEN '' END);`
 
 func kinds() []kind {
-	article := relay.Table{
+	article := event.Table{
 		Name: "outbox_events", States: ownTable().States,
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
 			EventType: "event_type", Topic: "topic?", MessageKey: "message_key?", Payload: "payload", Headers: "headers?",
 			Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at", LastError: "last_error?",
@@ -71,14 +71,14 @@ func kinds() []kind {
 	mysql := article
 	mysql.Name = "outbox_event"
 	mysql.Columns.NextRetryAt = "next_retry_at|next_retry_time"
-	mysql.States = relay.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "FAILED"}
-	deleted := relay.Table{
+	mysql.States = event.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "FAILED"}
+	deleted := event.Table{
 		Name: `"Out Box"`, AfterSend: "delete",
-		Columns: relay.Columns{ID: "event id", AggregateType: "aggregatetype", AggregateID: "aggregateid",
+		Columns: event.Columns{ID: "event id", AggregateType: "aggregatetype", AggregateID: "aggregateid",
 			EventType: "type",
 			Payload:   "payload", CreatedAt: "at"},
 	}
-	all := []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows, relay.ClaimLanes}
+	all := []event.ClaimMode{event.ClaimSingle, event.ClaimRows, event.ClaimLanes}
 	return []kind{
 		{"own", schema.Print(outbox.SQLite), ownTable(), relaytest.Traits{OneWriter: true, NullPayload: true,
 			HeadersJSON: true, NulKeys: true}, all},
@@ -88,7 +88,7 @@ func kinds() []kind {
 			OneWriter: true, NoHeaders: true, NoLastError: true, NoReceipt: true, FailedIsNew: true}, all},
 		{"deleted", deletedDDL, deleted, relaytest.Traits{
 			OneWriter: true, NoMessageKey: true, NoTopic: true, NoHeaders: true, NoLastError: true, NoReceipt: true, NoStatus: true, NullPayload: true},
-			[]relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes}},
+			[]event.ClaimMode{event.ClaimSingle, event.ClaimLanes}},
 		{"own-indexed", schema.Print(outbox.SQLite) + scheduleIndexDDL, ownTable(), relaytest.Traits{OneWriter: true, NullPayload: true,
 			HeadersJSON: true, NulKeys: true}, all},
 	}
@@ -98,7 +98,7 @@ func kinds() []kind {
 // the cases that need thousands of rows.
 func (k kind) harness(t *testing.T, table func(*testing.T) relaytest.Table) relaytest.Harness {
 	h := relaytest.Harness{Claims: k.claims, Traits: k.traits, Table: table}
-	h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
+	h.Claims = tier.Subset(t, h.Claims, event.ClaimLanes)
 	h.Variant = k.name != "own" && !tier.IsFull()
 	return h
 }
@@ -133,7 +133,7 @@ type file struct {
 	stores []*testStore
 }
 
-func (f *file) Open(ctx context.Context, o relay.StoreOptions) (relaytest.Store, error) {
+func (f *file) Open(ctx context.Context, o event.StoreOptions) (relaytest.Store, error) {
 	after := o.Table.AfterSend
 	o.URL, o.Table = "sqlite:"+f.path, f.kind.table
 	if after != "" {
@@ -241,12 +241,12 @@ func (f *file) Row(t *testing.T, eventID string) (r relaytest.Row, ok bool) {
 		return r, false
 	}
 	require.NoError(t, err)
-	r.ID, r.State, r.LastError = relay.RowID(id), stateOf(l.Values, status), lastError.String
+	r.ID, r.State, r.LastError = event.RowID(id), stateOf(l.Values, status), lastError.String
 	r.HasDue = due.Valid && due.Int64 < (100*365*24*time.Hour).Milliseconds()
 	r.DueIn = time.Duration(due.Int64) * time.Millisecond
 	r.HasSent, r.SentAgo = sent.Valid, -time.Duration(sent.Int64)*time.Millisecond
 	if offset.Valid {
-		r.Receipt = &relay.Receipt{Topic: topic.String, Partition: int32(part.Int64), Offset: offset.Int64}
+		r.Receipt = &event.Receipt{Topic: topic.String, Partition: int32(part.Int64), Offset: offset.Int64}
 	}
 	return r, true
 }
@@ -301,17 +301,17 @@ func (f *file) park(t *testing.T, eventID string, d time.Duration) {
 	require.True(t, ok)
 	for _, s := range f.stores {
 		if p, held := s.layout().Retries.Get(r.ID); held {
-			s.layout().Retries.Record(&relay.Outcome{Row: p.Row, State: p.State(), RetryAfter: d}, false)
+			s.layout().Retries.Record(&event.Outcome{Row: p.Row, State: p.State(), RetryAfter: d}, false)
 		}
 	}
 }
 
 // stateOf goes by the status alone. A table without one is read as NEW.
-func stateOf(values relay.States, status string) relay.State {
-	for _, s := range []relay.State{relay.StateNew, relay.StateFailed, relay.StateDead, relay.StateSent, relay.StateSending} {
+func stateOf(values event.States, status string) event.State {
+	for _, s := range []event.State{event.StateNew, event.StateFailed, event.StateDead, event.StateSent, event.StateSending} {
 		if state.Word(values, s) == status {
 			return s
 		}
 	}
-	return relay.State(status)
+	return event.State(status)
 }

@@ -12,12 +12,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
-func plain(name string) relay.Table {
-	return relay.Table{Name: name, States: ownTable().States,
-		Columns: relay.Columns{ID: "id", EventID: "event_id?", AggregateID: "aggregate_id?",
+func plain(name string) event.Table {
+	return event.Table{Name: name, States: ownTable().States,
+		Columns: event.Columns{ID: "id", EventID: "event_id?", AggregateID: "aggregate_id?",
 			Payload: "payload", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at", UpdatedAt: "updated_at?"}}
 }
 
@@ -42,9 +42,9 @@ func TestCase_C13_reused_ids(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			path, _ := newFile(t, c.ddl)
-			s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Table: plain("o")})
+			s, err := openWithDriver(t.Context(), event.StoreOptions{URL: "sqlite:" + path, Table: plain("o")})
 			if c.refusal != "" {
-				require.NotNil(t, relay.AsSetup(err), "%v", err)
+				require.NotNil(t, event.AsSetup(err), "%v", err)
 				require.ErrorContains(t, err, c.refusal)
 				return
 			}
@@ -62,21 +62,21 @@ status TEXT DEFAULT 'NEW', retry_count INT DEFAULT 0, next_retry_at TEXT)`)
 	s := open(t, path, plain("o"))
 	_, err := db.ExecContext(t.Context(), "INSERT INTO o (event_id, payload) VALUES ('old', '')")
 	require.NoError(t, err)
-	evs := fetch(t, s, relay.Fetch{})
+	evs := fetch(t, s, event.Fetch{})
 	_, err = db.ExecContext(t.Context(), "DELETE FROM o; INSERT INTO o (event_id, payload) VALUES ('new', '')")
 	require.NoError(t, err)
-	lost, err := s.Settle(t.Context(), []relay.Outcome{outcome(evs[0], relay.StateSent)})
+	lost, err := s.Settle(t.Context(), []event.Outcome{outcome(evs[0], event.StateSent)})
 	require.NoError(t, err)
-	require.Equal(t, []relay.RowID{"1"}, lost)
-	require.Equal(t, []string{"new"}, ids(fetch(t, s, relay.Fetch{})))
+	require.Equal(t, []event.RowID{"1"}, lost)
+	require.Equal(t, []string{"new"}, ids(fetch(t, s, event.Fetch{})))
 }
 
 // No question about states walks over sent rows: each is served by one of the small indexes.
 func TestCase_C17_reads_use_the_small_indexes(t *testing.T) {
 	t.Parallel()
 	path, _ := newFile(t, "")
-	for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows} {
-		s := open(t, path, ownTable(), func(o *relay.StoreOptions) { o.Claim = claim })
+	for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimRows} {
+		s := open(t, path, ownTable(), func(o *event.StoreOptions) { o.Claim = claim })
 		l := s.layout()
 		require.Contains(t, l.fresh, "outbox_events_new_idx")
 		require.Contains(t, l.rest, "outbox_events_retry_idx")
@@ -103,7 +103,7 @@ func TestCase_C17_reads_use_the_small_indexes(t *testing.T) {
 				VALUES (1, 'a', 'order', 'a', 't', 'orders', '{}', 'FAILED'), (2, 'b', 'order', 'b', 't', 'orders', '{}', 'PENDING')`)
 			require.NoError(t, err)
 			for _, want := range []int{1, 0} {
-				got, err := s.Fetch(t.Context(), relay.Fetch{Limit: 10})
+				got, err := s.Fetch(t.Context(), event.Fetch{Limit: 10})
 				require.NoError(t, err)
 				require.Len(t, got.Events, 1)
 				require.Len(t, got.Doubts, want, "what died long ago is looked at once")
@@ -119,21 +119,21 @@ func TestStore_Fetch_after_its_index_was_dropped(t *testing.T) {
 	write(t, db, "a-1")
 	_, err := db.ExecContext(t.Context(), "DROP INDEX outbox_events_new_idx")
 	require.NoError(t, err)
-	got, err := s.Fetch(t.Context(), relay.Fetch{Limit: 10, MaxBytes: 1 << 20})
+	got, err := s.Fetch(t.Context(), event.Fetch{Limit: 10, MaxBytes: 1 << 20})
 	require.NoError(t, err)
 	require.True(t, got.More)
-	require.Equal(t, []string{"a-1"}, ids(fetch(t, s, relay.Fetch{})))
+	require.Equal(t, []string{"a-1"}, ids(fetch(t, s, event.Fetch{})))
 	require.NotContains(t, s.layout().fresh, "INDEXED BY")
 }
 
 // Services that write while the relay reads and marks meet no "database is locked".
 func TestStore_writers_meet_no_busy(t *testing.T) {
 	t.Parallel()
-	for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows} {
+	for _, claim := range []event.ClaimMode{event.ClaimSingle, event.ClaimRows} {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
 			path, db := newFile(t, "")
-			s := open(t, path, ownTable(), func(o *relay.StoreOptions) { o.Claim = claim })
+			s := open(t, path, ownTable(), func(o *event.StoreOptions) { o.Claim = claim })
 			const writers, each = 4, 100
 			var wg sync.WaitGroup
 			for w := range writers {
@@ -149,12 +149,12 @@ VALUES (?, 'order', ?, 'OrderCreated', '{}')`, fmt.Sprintf("%d-%04d", w, i), fmt
 			}
 			last := map[string]string{}
 			for seen := 0; seen < writers*each; {
-				evs := fetch(t, s, relay.Fetch{Limit: 50})
-				var outs []relay.Outcome
+				evs := fetch(t, s, event.Fetch{Limit: 50})
+				var outs []event.Outcome
 				for _, e := range evs {
 					require.Less(t, last[*e.Key], e.ID)
 					last[*e.Key] = e.ID
-					outs = append(outs, outcome(e, relay.StateSent))
+					outs = append(outs, outcome(e, event.StateSent))
 				}
 				settle(t, s, outs...)
 				seen += len(evs)
@@ -174,11 +174,11 @@ func TestCase_C16_large_events(t *testing.T) { // not parallel: it looks at the 
 VALUES (?, 'o', ?, 't', zeroblob(?))`, fmt.Sprintf("%03d", i), fmt.Sprint(i%7), size)
 		require.NoError(t, err)
 	}
-	var busy []relay.RowID
+	var busy []event.RowID
 	for len(busy) < rows {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		got, err := s.Fetch(t.Context(), relay.Fetch{Limit: 500, MaxBytes: budget, Busy: busy})
+		got, err := s.Fetch(t.Context(), event.Fetch{Limit: 500, MaxBytes: budget, Busy: busy})
 		require.NoError(t, err)
 		runtime.ReadMemStats(&after)
 		require.Len(t, got.Events, min(7, rows-len(busy)))
@@ -207,14 +207,14 @@ retry_count INT DEFAULT 0, next_retry_at %[1]s, updated_at %[1]s DEFAULT (%[2]s)
 			require.NoError(t, err)
 			table := plain("o")
 			table.Columns.CreatedAt = "created_at"
-			s := open(t, path, table, func(o *relay.StoreOptions) {
-				o.Claim, o.ClaimTimeout = relay.ClaimRows, 3*time.Second
+			s := open(t, path, table, func(o *event.StoreOptions) {
+				o.Claim, o.ClaimTimeout = event.ClaimRows, 3*time.Second
 			})
-			evs := fetch(t, s, relay.Fetch{})
+			evs := fetch(t, s, event.Fetch{})
 			require.Equal(t, []string{"due"}, ids(evs))
 			require.WithinDuration(t, time.Now(), evs[0].CreatedAt, time.Minute)
 			require.Less(t, evs[0].Age, time.Minute)
-			o := outcome(evs[0], relay.StateFailed)
+			o := outcome(evs[0], event.StateFailed)
 			o.RetryAfter = time.Hour
 			settle(t, s, o)
 			ds, err := s.Doubts(t.Context(), 10)
@@ -231,7 +231,7 @@ retry_count INT DEFAULT 0, next_retry_at %[1]s, updated_at %[1]s DEFAULT (%[2]s)
 			require.Equal(t, form[:4], now[:4])
 			_, err = db.ExecContext(t.Context(), "UPDATE o SET next_retry_at = 'not a time' WHERE event_id = 'due'")
 			require.NoError(t, err)
-			require.Equal(t, []string{"due"}, ids(fetch(t, s, relay.Fetch{})), "what cannot be read keeps nothing back")
+			require.Equal(t, []string{"due"}, ids(fetch(t, s, event.Fetch{})), "what cannot be read keeps nothing back")
 		})
 	}
 }
@@ -256,22 +256,22 @@ func TestStore_Fetch_steps_over_a_blocked_backlog(t *testing.T) {
 	s := open(t, path, ownTable())
 	writeHot(t, db)
 	write(t, db, "cold-1")
-	blocked, now := []relay.Blocked{{Key: "hot", Head: "1"}}, stopClock(s)
-	for _, busy := range [][]relay.RowID{nil, {"1"}} { // the second is a head that only the relay knows to wait
+	blocked, now := []event.Blocked{{Key: "hot", Head: "1"}}, stopClock(s)
+	for _, busy := range [][]event.RowID{nil, {"1"}} { // the second is a head that only the relay knows to wait
 		require.NoError(t, s.Rescan(t.Context()))
-		require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked, Busy: busy})))
+		require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, event.Fetch{Blocked: blocked, Busy: busy})))
 	}
 	// A row that is replaced by hand is found within one round of the sweep.
 	_, err := db.ExecContext(t.Context(), "DELETE FROM outbox_events WHERE id = 77")
 	require.NoError(t, err)
 	_, err = db.ExecContext(t.Context(), `INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type) VALUES (77, 'late', 'o', 'late', 't')`)
 	require.NoError(t, err)
-	require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked})), "the row is skipped")
+	require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, event.Fetch{Blocked: blocked})), "the row is skipped")
 	for range 3 {
 		*now = now.Add(time.Hour)
-		fetch(t, s, relay.Fetch{Blocked: blocked})
+		fetch(t, s, event.Fetch{Blocked: blocked})
 	}
-	require.Equal(t, []string{"late", "cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked})))
-	require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked, Busy: []relay.RowID{"77"}})))
-	require.Equal(t, []string{"hot-1", "hot-2"}, ids(fetch(t, s, relay.Fetch{Reopened: blocked, Limit: 2})))
+	require.Equal(t, []string{"late", "cold-1"}, ids(fetch(t, s, event.Fetch{Blocked: blocked})))
+	require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, event.Fetch{Blocked: blocked, Busy: []event.RowID{"77"}})))
+	require.Equal(t, []string{"hot-1", "hot-2"}, ids(fetch(t, s, event.Fetch{Reopened: blocked, Limit: 2})))
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestDoubts_FindsHandEditedRowsNearNewOnesAndSkipsHistory(t *testing.T) {
@@ -19,9 +19,9 @@ func TestDoubts_FindsHandEditedRowsNearNewOnesAndSkipsHistory(t *testing.T) {
 	require.NoError(t, err)
 	doubts, err := open(t, path, ownTable()).Doubts(t.Context(), 10)
 	require.NoError(t, err)
-	var rows []relay.RowID
+	var rows []event.RowID
 	for _, d := range doubts {
 		rows = append(rows, d.Row)
 	}
-	require.Equal(t, []relay.RowID{"1", "3", relay.RowID(strconv.Itoa(recentRows + 99))}, rows, "row 50 precedes no new row, so it is left to the sweep")
+	require.Equal(t, []event.RowID{"1", "3", event.RowID(strconv.Itoa(recentRows + 99))}, rows, "row 50 precedes no new row, so it is left to the sweep")
 }

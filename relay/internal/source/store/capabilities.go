@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
@@ -97,5 +97,5 @@ func (op Operation) check(ctx context.Context, cfg *config.Config, o Outbox) err
 
 func (op Operation) refusal() error {
 	c, plain := capabilities[op], strings.NewReplacer("`", "")
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: plain.Replace(c.operation), Reason: "not available; it needs " + plain.Replace(c.needs), Fix: c.fix}
+	return &event.SetupError{Kind: event.SetupUsage, Thing: plain.Replace(c.operation), Reason: "not available; it needs " + plain.Replace(c.needs), Fix: c.fix}
 }

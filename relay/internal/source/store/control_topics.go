@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 )
 
@@ -27,7 +27,7 @@ func relayedOutboxes(ctx context.Context, cfg *Target) (names []string, err erro
 	err = askAdmin(ctx, cfg, time.Minute, func(ctx context.Context, admin *kadm.Client) error {
 		topics, err := admin.ListTopics(ctx)
 		for _, topic := range topics.Names() {
-			if name, ok := strings.CutSuffix(topic, relay.ControlTopic("")); ok {
+			if name, ok := strings.CutSuffix(topic, event.ControlTopic("")); ok {
 				names = append(names, name)
 			}
 		}
@@ -42,7 +42,7 @@ func relayedOutboxes(ctx context.Context, cfg *Target) (names []string, err erro
 // readLaneBindings returns none if the offsets have expired, or this client may not see them.
 func readLaneBindings(ctx context.Context, cfg *Target) (lanes []progress.Metadata, err error) {
 	err = askAdmin(ctx, cfg, time.Minute, func(ctx context.Context, admin *kadm.Client) error {
-		offsets, err := admin.FetchOffsets(ctx, relay.ControlTopic(cfg.Outbox.Name))
+		offsets, err := admin.FetchOffsets(ctx, event.ControlTopic(cfg.Outbox.Name))
 		offsets.Each(func(o kadm.OffsetResponse) {
 			if l := progress.ParseMetadata(o.Metadata); l.Format > 0 {
 				lanes = append(lanes, l)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/retention/partition"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -38,10 +38,10 @@ func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {
 	}
 	path := dburl.SQLiteFile(raw)
 	if path == "" {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: "invalid SQLite path",
+		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "database.url", Reason: "invalid SQLite path",
 			Fix: "check the file name; write % as %25"}
 	}
-	missing := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "database file " + path, Reason: "does not exist"}
+	missing := &event.SetupError{Kind: event.SetupNotFound, Thing: "database file " + path, Reason: "does not exist"}
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		if _, err := os.Stat(filepath.Dir(path)); err != nil {
 			missing.Reason, missing.Fix = "its directory does not exist", "create the directory, or correct database.url"
@@ -65,7 +65,7 @@ func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {
 		}
 	}
 	if err != nil {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database file " + path, Reason: err.Error(),
+		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "database file " + path, Reason: err.Error(),
 			Fix: "check that it is a SQLite database and that this user can read and write the file and its directory", Err: err}
 	}
 	return db, nil

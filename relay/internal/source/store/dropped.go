@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/store/dropped"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -24,7 +24,7 @@ const (
 
 // GuardAgainstDrops fails if the parked or companion table was dropped. Otherwise it returns the store for the engine, and a
 // guard to run beside it, which is nil if neither table is in use. reader is nil in the marking modes.
-func GuardAgainstDrops(ctx context.Context, cfg *Target, o Outbox, reader *LogReader, log *slog.Logger) (relay.Store, task.Guard, error) {
+func GuardAgainstDrops(ctx context.Context, cfg *Target, o Outbox, reader *LogReader, log *slog.Logger) (event.Store, task.Guard, error) {
 	if l, ok := o.(*logOnly); ok {
 		reader.guard = l.dropGuard(log)
 		return o.Queue(), reader.guard.Watch, reader.guard.Check(ctx)
@@ -63,7 +63,7 @@ func acceptLoss(checked error, log *slog.Logger) (lost bool, err error) {
 	if !errors.Is(checked, dropped.ErrDropped) {
 		return false, checked
 	}
-	refusal := relay.AsSetup(checked)
+	refusal := event.AsSetup(checked)
 	orDiscard(log).Warn("a reset accepts the loss of a dropped table", "loss", refusal.Thing+" "+refusal.Reason)
 	return true, nil
 }
@@ -79,7 +79,7 @@ func onlyDropped(err error) error {
 // dropRefusal leaves it to the operator whether anything was lost. Only the dropped table knew, and a relay that cleared the
 // record whenever the table looked empty would race with another that was adding a row.
 func dropRefusal(table, states, consequence, fix string) error {
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + table, Err: dropped.ErrDropped,
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + table, Err: dropped.ErrDropped,
 		Reason: "has held rows, and is now missing or new, so " + consequence,
 		Fix: "if no event was " + states + " when it was dropped, nothing is lost; stop all relays and run: postrider lanes reset\n" +
 			"otherwise " + fix + "\n" +
@@ -92,12 +92,12 @@ func dropLedger(cfg *Target, table ...any) dropped.Ledger {
 }
 
 type digester interface {
-	Digests(ctx context.Context, rows []relay.RowID) (map[relay.RowID]string, error)
+	Digests(ctx context.Context, rows []event.RowID) (map[event.RowID]string, error)
 }
 
 // hasRecordedRow reports whether the outbox table still has one of the events that a record describes.
 func hasRecordedRow(ctx context.Context, outbox digester, r *dropped.Record) (bool, error) {
 	found, err := outbox.Digests(ctx, slices.Collect(maps.Keys(r.Rows)))
-	maps.DeleteFunc(found, func(row relay.RowID, digest string) bool { return r.Rows[row] != digest })
+	maps.DeleteFunc(found, func(row event.RowID, digest string) bool { return r.Rows[row] != digest })
 	return len(found) > 0, err
 }

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/store/dropped"
@@ -34,7 +34,7 @@ func companionGuard(ctx context.Context, cfg *Target, q Queue, log *slog.Logger)
 		return nil, err
 	}
 	return &dropped.Guard{Table: companionTable{table.CompanionOf(s), s}, Ledger: dropLedger(cfg, "companion", position.Names(identity)),
-		Log: orDiscard(log), Optional: cfg.Relay.Claim != relay.ClaimLanes, Refresh: time.Second}, nil
+		Log: orDiscard(log), Optional: cfg.Relay.Claim != event.ClaimLanes, Refresh: time.Second}, nil
 }
 
 func checkCompanion(ctx context.Context, cfg *Target, q Queue) error {
@@ -67,7 +67,7 @@ func forgetCompanion(ctx context.Context, cfg *Target, q Queue) error {
 	return guard.Ledger.Save(ctx, nil)
 }
 
-func (c companionTable) Describe(ctx context.Context, adding []relay.RowID) (*dropped.Record, error) {
+func (c companionTable) Describe(ctx context.Context, adding []event.RowID) (*dropped.Record, error) {
 	rows, err := c.SomeRows(ctx, recordedRows)
 	if err != nil {
 		return nil, err
@@ -108,13 +108,13 @@ type guardedQueue struct {
 	checkedAt time.Time   // Only Fetch uses it.
 }
 
-func (q *guardedQueue) Own(ctx context.Context, lanes []relay.OwnLane) error {
+func (q *guardedQueue) Own(ctx context.Context, lanes []event.OwnLane) error {
 	q.trusted.Store(false)
 	return q.Store.Own(ctx, lanes)
 }
 
 // Fetch checks after it has read, because only that shows which table the read has seen.
-func (q *guardedQueue) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (q *guardedQueue) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	got, err := q.Store.Fetch(ctx, f)
 	trusted := q.trusted.Swap(err == nil)
 	if err != nil || trusted && !q.needsCheck(got.Events) {
@@ -135,20 +135,20 @@ func (q *guardedQueue) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched,
 		task.Sleep(ctx, 2*time.Second)
 		err = ctx.Err()
 	}
-	return relay.Fetched{More: true}, errors.Join(err, q.Rescan(ctx)) // The scan has moved past the events.
+	return event.Fetched{More: true}, errors.Join(err, q.Rescan(ctx)) // The scan has moved past the events.
 }
 
 // needsCheck limits a busy relay to one check a second, unless an event that had a companion row looks new.
-func (q *guardedQueue) needsCheck(events []*relay.Event) bool {
+func (q *guardedQueue) needsCheck(events []*event.Event) bool {
 	saved := q.guard.Saved()
 	return len(events) > 0 && time.Since(q.checkedAt) > time.Second ||
-		saved != nil && slices.ContainsFunc(events, func(e *relay.Event) bool { return e.State == relay.StateNew && saved.Rows[e.Row] != "" })
+		saved != nil && slices.ContainsFunc(events, func(e *event.Event) bool { return e.State == event.StateNew && saved.Rows[e.Row] != "" })
 }
 
 // Settle writes the record before the first companion row, so that a relay that is killed leaves no row without it.
-func (q *guardedQueue) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+func (q *guardedQueue) Settle(ctx context.Context, outs []event.Outcome) ([]event.RowID, error) {
 	for i := range outs {
-		if state := outs[i].State; state == relay.StateFailed || state == relay.StateDead {
+		if state := outs[i].State; state == event.StateFailed || state == event.StateDead {
 			q.guard.Keep(ctx, outs[i].Row)
 			break
 		}

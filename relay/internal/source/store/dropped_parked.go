@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
@@ -57,7 +57,7 @@ func (p parkedTables) Mark(ctx context.Context) error {
 	return p.open.withParked(ctx, func(t *parked.Table) error { return t.Mark(ctx) })
 }
 
-func (p parkedTables) Describe(ctx context.Context, adding []relay.RowID) (*dropped.Record, error) {
+func (p parkedTables) Describe(ctx context.Context, adding []event.RowID) (*dropped.Record, error) {
 	if has, err := p.HasRows(ctx, true); err != nil || !has && len(adding) == 0 {
 		return nil, err
 	}

@@ -6,14 +6,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // WithLanes returns the configuration with the lane count of its control topic, where config.AdoptLanes allows that.
 // It returns cfg itself if nothing changes or Kafka does not say; joining the group then reports any mismatch.
 func WithLanes(ctx context.Context, cfg *Target) *Target {
 	adopted := *cfg
-	if cfg.Relay.Claim == relay.ClaimLanes && adopted.AdoptLanes(func() int { return len(controlTopic(ctx, cfg).Partitions) }) {
+	if cfg.Relay.Claim == event.ClaimLanes && adopted.AdoptLanes(func() int { return len(controlTopic(ctx, cfg).Partitions) }) {
 		return &adopted
 	}
 	return cfg
@@ -22,7 +22,7 @@ func WithLanes(ctx context.Context, cfg *Target) *Target {
 // controlTopic returns the zero value if Kafka does not answer.
 func controlTopic(ctx context.Context, cfg *Target) (topic kadm.TopicDetail) {
 	_ = askAdmin(ctx, cfg, 5*time.Second, func(ctx context.Context, admin *kadm.Client) error {
-		name := relay.ControlTopic(cfg.Outbox.Name)
+		name := event.ControlTopic(cfg.Outbox.Name)
 		topics, err := admin.ListTopics(ctx, name)
 		topic = topics[name]
 		return err

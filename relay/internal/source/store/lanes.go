@@ -5,7 +5,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 )
@@ -46,7 +46,7 @@ type lanesOptions struct {
 func resetLanes(ctx context.Context, cfg *Target, o lanesOptions) (LanesReset, error) {
 	// Under a name that no relay can have, the table's lock excludes them all.
 	exclusive := *cfg
-	exclusive.Outbox.Name, exclusive.Relay.Claim = "lanes reset", relay.ClaimLanes
+	exclusive.Outbox.Name, exclusive.Relay.Claim = "lanes reset", event.ClaimLanes
 	outbox, err := Open(ctx, &exclusive, Repair)
 	if err != nil {
 		return LanesReset{}, err

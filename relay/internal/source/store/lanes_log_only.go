@@ -3,11 +3,11 @@ package store
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 )
 
-var errFewerLanes = &relay.SetupError{Kind: relay.SetupConflict, Thing: "relay.lanes",
+var errFewerLanes = &event.SetupError{Kind: event.SetupConflict, Thing: "relay.lanes",
 	Reason: "cannot be lowered with relay.after_send: leave, because that deletes the control topic and the log position in it",
 	Fix:    "keep the lane count; in this mode it affects only parked events"}
 

@@ -6,18 +6,19 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // byRowID spares each batch of a topic search the scan of all FAILED rows.
 type byRowID struct{ Queue }
 
-func (q byRowID) ReadRows(ctx context.Context, ids []string, visit func(*relay.EventRow) error) error {
+func (q byRowID) ReadRows(ctx context.Context, ids []string, visit func(*event.EventRow) error) error {
 	return q.SQL().ReadRows(ctx, ids, visit)
 }
 
 // markSent marks those of the sent events that the table does not show as sent, and counts them.
-func markSent(ctx context.Context, store Queue, sent []relay.SentRow) (int, error) {
-	marks, err := relay.MissingMarks(ctx, byRowID{store}, sent)
+func markSent(ctx context.Context, store Queue, sent []event.SentRow) (int, error) {
+	marks, err := engine.MissingMarks(ctx, byRowID{store}, sent)
 	if err != nil {
 		return 0, err
 	}
@@ -25,9 +26,9 @@ func markSent(ctx context.Context, store Queue, sent []relay.SentRow) (int, erro
 }
 
 // mark writes the marks and reads them back, since a trigger or a row security policy can drop one silently.
-func mark(ctx context.Context, store Queue, marks []relay.Outcome, sent []relay.SentRow) error {
+func mark(ctx context.Context, store Queue, marks []event.Outcome, sent []event.SentRow) error {
 	const perStatement = 2000
-	refused := &relay.SetupError{Kind: relay.SetupConflict, Thing: "lanes not reset",
+	refused := &event.SetupError{Kind: event.SetupConflict, Thing: "lanes not reset",
 		Fix: "wait for the lock, or correct the constraint, trigger or policy to allow the update, then repeat the command"}
 	for part := range slices.Chunk(marks, perStatement) {
 		if _, err := store.Settle(ctx, part); err != nil {
@@ -35,7 +36,7 @@ func mark(ctx context.Context, store Queue, marks []relay.Outcome, sent []relay.
 			return refused
 		}
 	}
-	left, err := relay.MissingMarks(ctx, byRowID{store}, sent)
+	left, err := engine.MissingMarks(ctx, byRowID{store}, sent)
 	if err != nil || len(left) == 0 {
 		return err
 	}
@@ -44,8 +45,8 @@ func mark(ctx context.Context, store Queue, marks []relay.Outcome, sent []relay.
 }
 
 // markInto returns a topicSearch.found that marks the rows and counts them.
-func markInto(q Queue, count *int) func(context.Context, []relay.SentRow) error {
-	return func(ctx context.Context, sent []relay.SentRow) error {
+func markInto(q Queue, count *int) func(context.Context, []event.SentRow) error {
+	return func(ctx context.Context, sent []event.SentRow) error {
 		n, err := markSent(ctx, q, sent)
 		*count += n
 		return err
@@ -53,10 +54,10 @@ func markInto(q Queue, count *int) func(context.Context, []relay.SentRow) error 
 }
 
 // countInto is markInto for a dry run. The progress and a search may both report a row.
-func countInto(q Queue, count *int) func(context.Context, []relay.SentRow) error {
-	rows := map[relay.RowID]bool{}
-	return func(ctx context.Context, sent []relay.SentRow) error {
-		marks, err := relay.MissingMarks(ctx, byRowID{q}, sent)
+func countInto(q Queue, count *int) func(context.Context, []event.SentRow) error {
+	rows := map[event.RowID]bool{}
+	return func(ctx context.Context, sent []event.SentRow) error {
+		marks, err := engine.MissingMarks(ctx, byRowID{q}, sent)
 		for i := range marks {
 			rows[marks[i].Row] = true
 		}

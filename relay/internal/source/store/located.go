@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -15,12 +15,12 @@ import (
 )
 
 // Locator looks for events in their topics. The result has an element for each event, in the order of the visits.
-type Locator func(ctx context.Context, events func(visit func(*relay.EventRow) error) error) ([]Location, error)
+type Locator func(ctx context.Context, events func(visit func(*event.EventRow) error) error) ([]Location, error)
 
 // Location is what a Locator has found of an event.
 type Location struct {
 	// Receipt is that of a committed record with the event's id, key and value, written after the event was.
-	Receipt *relay.Receipt
+	Receipt *event.Receipt
 	// MayBeGone means that retention or compaction can have removed such a record.
 	MayBeGone bool
 	// Differs means that a record has the event's id but another key or value, as after a change of the field rules.
@@ -30,7 +30,7 @@ type Location struct {
 }
 
 // waitingStates are those of a row that a relay may still publish.
-var waitingStates = []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed, relay.StateDead}
+var waitingStates = []event.State{event.StateNew, event.StateSending, event.StateFailed, event.StateDead}
 
 // topicSearch finds the unsent rows whose events are in Kafka.
 type topicSearch struct {
@@ -39,7 +39,7 @@ type topicSearch struct {
 	locate Locator
 	limit  time.Duration // It is 0 for an operator's command, which can wait.
 	log    *slog.Logger
-	found  func(context.Context, []relay.SentRow) error
+	found  func(context.Context, []event.SentRow) error
 }
 
 // Searcher returns a starting relay's lineage.Options.Search, which gives up after limit.
@@ -75,29 +75,29 @@ func (s topicSearch) run(ctx context.Context, kind lineage.Search) error {
 func (s topicSearch) readPages(ctx context.Context, kind lineage.Search, report *searchReport) error {
 	const pageRows = 20_000
 	table := s.q.SQL()
-	f := relay.Filter{States: waitingStates, Limit: pageRows}
+	f := event.Filter{States: waitingStates, Limit: pageRows}
 	for {
 		page, err := table.List(ctx, f)
 		if err != nil || len(page) == 0 {
 			return err
 		}
-		var visited []relay.Event
+		var visited []event.Event
 		var due int
-		locations, err := s.locate(ctx, func(visit func(*relay.EventRow) error) error {
-			return table.ReadRows(ctx, RowIDs(page), func(row *relay.EventRow) error {
+		locations, err := s.locate(ctx, func(visit func(*event.EventRow) error) error {
+			return table.ReadRows(ctx, RowIDs(page), func(row *event.EventRow) error {
 				if mayBeReplay(row) || s.cfg.LogOnly() && parked.IsReplay(row.Row) {
 					return nil
 				}
-				if row.State != relay.StateNew || !sqlstore.NotDue(row) {
+				if row.State != event.StateNew || !sqlstore.NotDue(row) {
 					due++
 				} else if s.limit > 0 { // Only an operator can have sent it early, which is too rare to delay a start for.
 					return nil
 				}
-				visited = append(visited, relay.Event{Row: row.Row, ID: row.ID, CreatedAt: row.CreatedAt})
+				visited = append(visited, event.Event{Row: row.Row, ID: row.ID, CreatedAt: row.CreatedAt})
 				return visit(row)
 			})
 		})
-		var sent []relay.SentRow
+		var sent []event.SentRow
 		for i, at := range locations {
 			switch e := &visited[i]; {
 			case at.Receipt == nil:
@@ -108,7 +108,7 @@ func (s topicSearch) readPages(ctx context.Context, kind lineage.Search, report 
 				report.repeated.add(e.ID)
 			default:
 				report.skipped.add(e.ID)
-				sent = append(sent, relay.SentRow{Row: e.Row, Event: relay.HashEvent(e.ID), Receipt: *at.Receipt})
+				sent = append(sent, event.SentRow{Row: e.Row, Event: event.HashEvent(e.ID), Receipt: *at.Receipt})
 			}
 		}
 		if published := slices.ContainsFunc(locations, func(at Location) bool { return at.Receipt != nil || at.Differs }); err != nil || !published && due > pageRows/2 {
@@ -123,30 +123,30 @@ func (s topicSearch) readPages(ctx context.Context, kind lineage.Search, report 
 
 // mayBeReplay reports whether an operator may have asked for a published row to be sent again. Some tables keep no trace
 // of the first send. There a replay shows only as a FAILED row without a failure, and a duplicate is better than dropping it.
-func mayBeReplay(row *relay.EventRow) bool {
+func mayBeReplay(row *event.EventRow) bool {
 	if row.Receipt != nil || !row.SentAt.IsZero() || sqlstore.Replayed(&row.Event) {
 		return true
 	}
 	noError := row.LastError == "" || row.LastError == redirect.With("", redirect.Topic(row.LastError))
-	return row.State == relay.StateFailed && (row.RetryCount == 0 || noError)
+	return row.State == event.StateFailed && (row.RetryCount == 0 || noError)
 }
 
 // replayFinder returns lineage.Options.FindReplays.
-func replayFinder(q Queue) func(context.Context, map[relay.RowID]bool) (map[relay.RowID]bool, error) {
-	return func(ctx context.Context, listed map[relay.RowID]bool) (map[relay.RowID]bool, error) {
+func replayFinder(q Queue) func(context.Context, map[event.RowID]bool) (map[event.RowID]bool, error) {
+	return func(ctx context.Context, listed map[event.RowID]bool) (map[event.RowID]bool, error) {
 		return findReplays(ctx, q, listed)
 	}
 }
 
 // findReplays tells which of the listed rows are FAILED and may be replays.
-func findReplays(ctx context.Context, q Queue, listed map[relay.RowID]bool) (map[relay.RowID]bool, error) {
-	table, replays := q.SQL(), map[relay.RowID]bool{}
-	f := relay.Filter{States: []relay.State{relay.StateFailed}, Limit: 5000}
+func findReplays(ctx context.Context, q Queue, listed map[event.RowID]bool) (map[event.RowID]bool, error) {
+	table, replays := q.SQL(), map[event.RowID]bool{}
+	f := event.Filter{States: []event.State{event.StateFailed}, Limit: 5000}
 	for {
 		page, err := table.List(ctx, f)
 		if err == nil {
-			ids := slices.DeleteFunc(RowIDs(page), func(id string) bool { return !listed[relay.RowID(id)] })
-			err = table.ReadRows(ctx, ids, func(row *relay.EventRow) error {
+			ids := slices.DeleteFunc(RowIDs(page), func(id string) bool { return !listed[event.RowID(id)] })
+			err = table.ReadRows(ctx, ids, func(row *event.EventRow) error {
 				replays[row.Row] = mayBeReplay(row)
 				return nil
 			})

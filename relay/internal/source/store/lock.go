@@ -3,20 +3,20 @@ package store
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
-var errRelayRunning = &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox", Reason: "a relay is running on it",
+var errRelayRunning = &event.SetupError{Kind: event.SetupConflict, Thing: "outbox", Reason: "a relay is running on it",
 	Fix: "stop all relays (postrider status lists them), then repeat the command"}
 
 // openExclusive opens a table under a name that no relay can have, so that its lock excludes them all.
-func openExclusive(ctx context.Context, cfg *Target, table relay.Table, role Role) (Queue, error) {
+func openExclusive(ctx context.Context, cfg *Target, table event.Table, role Role) (Queue, error) {
 	return openAs(ctx, cfg, "operator command", table, role)
 }
 
-func openAs(ctx context.Context, cfg *Target, name string, table relay.Table, role Role) (Queue, error) {
+func openAs(ctx context.Context, cfg *Target, name string, table event.Table, role Role) (Queue, error) {
 	o := options(cfg, role)
-	o.Name, o.Table, o.Claim, o.Lanes = name, table, relay.ClaimLanes, 1
+	o.Name, o.Table, o.Claim, o.Lanes = name, table, event.ClaimLanes, 1
 	return openQueue(ctx, o)
 }
 
@@ -28,7 +28,7 @@ func openPolled(ctx context.Context, cfg *Target) (q Queue, mode string, err err
 		if q, err = openAs(ctx, cfg, "log-only mode", table, Read); err == nil {
 			return q, table.AfterSend, nil
 		}
-		if setup := relay.AsSetup(err); setup == nil || setup.Kind == relay.SetupUnreachable {
+		if setup := event.AsSetup(err); setup == nil || setup.Kind == event.SetupUnreachable {
 			return nil, "", err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -158,7 +158,7 @@ func (l *logOnly) Close() error {
 
 // CountUnknown counts the events that were parked with an unknown status. A relay first releases those whose rows have
 // been corrected since, because the log reader sees no updates.
-func (l *logOnly) CountUnknown(ctx context.Context) (relay.Count, error) {
+func (l *logOnly) CountUnknown(ctx context.Context) (event.Count, error) {
 	n, err := l.queue.CountUnknown(ctx)
 	if err != nil || n.Value == 0 || l.role != Relay {
 		return n, err
@@ -170,7 +170,7 @@ func (l *logOnly) CountUnknown(ctx context.Context) (relay.Count, error) {
 }
 
 func (l *logOnly) resolveUnknown(ctx context.Context) error {
-	unknown, err := l.SQL().Newest(ctx, relay.Filter{States: []relay.State{relay.StateUnknown}, Limit: lookupRows})
+	unknown, err := l.SQL().Newest(ctx, event.Filter{States: []event.State{event.StateUnknown}, Limit: lookupRows})
 	if err != nil {
 		return err
 	}
@@ -182,28 +182,28 @@ func (l *logOnly) resolveUnknown(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var due, sent []relay.RowID
+	var due, sent []event.RowID
 	for i := range unknown {
 		switch row := current.of(&unknown[i].Event); {
 		case row == nil:
-		case row.State == relay.StateSent:
+		case row.State == event.StateSent:
 			sent = append(sent, unknown[i].Row)
-		case row.State == relay.StateNew, row.State == relay.StateFailed, row.State == relay.StateSending:
+		case row.State == event.StateNew, row.State == event.StateFailed, row.State == event.StateSending:
 			due = append(due, unknown[i].Row)
 		}
 	}
 	return l.withParked(ctx, func(table *parked.Table) error {
-		if err := table.Resolve(ctx, sent, relay.StateSent); err != nil {
+		if err := table.Resolve(ctx, sent, event.StateSent); err != nil {
 			return err
 		}
-		return table.Resolve(ctx, due, relay.StateFailed) // every read looks for due retries
+		return table.Resolve(ctx, due, event.StateFailed) // every read looks for due retries
 	})
 }
 
 // unreadable reports whether err means that this user may not read the outbox table, or that it has gone.
 func unreadable(err error) bool {
-	setup := relay.AsSetup(err)
-	return setup != nil && (setup.Kind == relay.SetupPermission || setup.Kind == relay.SetupNotFound)
+	setup := event.AsSetup(err)
+	return setup != nil && (setup.Kind == event.SetupPermission || setup.Kind == event.SetupNotFound)
 }
 
 // OpenLog fails if log-only mode would duplicate or strand events.

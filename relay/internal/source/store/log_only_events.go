@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -27,8 +27,8 @@ const (
 var errEnough = errors.New("enough rows")
 
 // historyRows returns the outbox table, or nil if the filter is answered by the parked table alone.
-func (l *logOnly) historyRows(ctx context.Context, f relay.Filter) (*table.Unmarked, error) {
-	if f.Error != "" || len(f.States) > 0 && !slices.Contains(f.States, relay.StateSent) {
+func (l *logOnly) historyRows(ctx context.Context, f event.Filter) (*table.Unmarked, error) {
+	if f.Error != "" || len(f.States) > 0 && !slices.Contains(f.States, event.StateSent) {
 		return nil, nil
 	}
 	rows, err := l.outboxRows(ctx)
@@ -39,20 +39,20 @@ func (l *logOnly) historyRows(ctx context.Context, f relay.Filter) (*table.Unmar
 }
 
 // overlay gives outbox rows the state of their events. They must have been read before the call.
-func (l *logOnly) overlay(ctx context.Context, rows []relay.EventRow, sent *sentCopies) error {
+func (l *logOnly) overlay(ctx context.Context, rows []event.EventRow, sent *sentCopies) error {
 	return l.overlayWith(ctx, rows, sent, l.passed)
 }
 
 // overlayWith is overlay with the caller's way to tell which events the log position has passed.
-func (l *logOnly) overlayWith(ctx context.Context, rows []relay.EventRow, sent *sentCopies, ask func(context.Context, []*relay.Event) func(string) bool) error {
+func (l *logOnly) overlayWith(ctx context.Context, rows []event.EventRow, sent *sentCopies, ask func(context.Context, []*event.Event) func(string) bool) error {
 	events := eventsOf(rows)
 	found, err := parkedTwins(ctx, l.SQL(), events)
 	if err != nil {
 		return err
 	}
 	var passed func(eventID string) bool
-	undecided := slices.DeleteFunc(slices.Clone(events), func(e *relay.Event) bool {
-		return found.of(e) != nil || e.State == relay.StateSent || heldBack(e.State)
+	undecided := slices.DeleteFunc(slices.Clone(events), func(e *event.Event) bool {
+		return found.of(e) != nil || e.State == event.StateSent || heldBack(e.State)
 	})
 	if len(undecided) > 0 {
 		passed = ask(ctx, undecided)
@@ -69,13 +69,13 @@ func (l *logOnly) overlayWith(ctx context.Context, rows []relay.EventRow, sent *
 		switch row, twin := &rows[i], found.of(events[i]); {
 		case twin != nil:
 			takeState(row, twin)
-		case row.State == relay.StateSent || heldBack(row.State):
+		case row.State == event.StateSent || heldBack(row.State):
 		case passed == nil:
-			row.State, row.Status = relay.StateNew, Unconfirmed
+			row.State, row.Status = event.StateNew, Unconfirmed
 		case passed(row.ID):
-			row.State, row.Status, row.LastError, row.BlocksKey = relay.StateSent, string(relay.StateSent), "", false
+			row.State, row.Status, row.LastError, row.BlocksKey = event.StateSent, string(event.StateSent), "", false
 		}
-		if row, last := &rows[i], copies.of(events[i]); last != nil && row.State == relay.StateSent {
+		if row, last := &rows[i], copies.of(events[i]); last != nil && row.State == event.StateSent {
 			row.Topic, row.SentAt = cmp.Or(last.Topic, row.Topic), last.SentAt
 			if row.Receipt != nil {
 				row.Receipt = last.Receipt
@@ -85,21 +85,21 @@ func (l *logOnly) overlayWith(ctx context.Context, rows []relay.EventRow, sent *
 	return ctx.Err()
 }
 
-func takeState(row, from *relay.EventRow) {
-	event, due := row.Event, row.NextRetryAt
-	event.State, event.RetryCount, event.Topic = from.State, from.RetryCount, cmp.Or(from.Topic, row.Topic)
+func takeState(row, from *event.EventRow) {
+	e, due := row.Event, row.NextRetryAt
+	e.State, e.RetryCount, e.Topic = from.State, from.RetryCount, cmp.Or(from.Topic, row.Topic)
 	*row = *from
-	row.OutboxRow, row.ParkedRow = event.Row, from.Row
-	if row.Event = event; row.State == relay.StateSent {
+	row.OutboxRow, row.ParkedRow = e.Row, from.Row
+	if row.Event = e; row.State == event.StateSent {
 		row.NextRetryAt = due
 	}
 }
 
 // overlaid turns a walk over outbox rows into one over events.
 func (l *logOnly) overlaid(ctx context.Context, size int, sent *sentCopies,
-	walk func(func(*relay.EventRow) error) error, visit func(*relay.EventRow) error,
+	walk func(func(*event.EventRow) error) error, visit func(*event.EventRow) error,
 ) error {
-	var batch []relay.EventRow
+	var batch []event.EventRow
 	var bytes int64
 	flush := func() error {
 		err := l.overlay(ctx, batch, sent)
@@ -109,7 +109,7 @@ func (l *logOnly) overlaid(ctx context.Context, size int, sent *sentCopies,
 		batch, bytes, size = nil, 0, lookupRows
 		return err
 	}
-	err := walk(func(row *relay.EventRow) error {
+	err := walk(func(row *event.EventRow) error {
 		if batch, bytes = append(batch, *row), bytes+row.Size(); len(batch) < size && bytes < overlayBytes {
 			return nil
 		}
@@ -121,18 +121,18 @@ func (l *logOnly) overlaid(ctx context.Context, size int, sent *sentCopies,
 	return flush()
 }
 
-func selects(f relay.Filter, row *relay.EventRow) bool {
-	scheduled := row.State == relay.StateNew && sqlstore.NotDue(row) && !row.BlocksKey
+func selects(f event.Filter, row *event.EventRow) bool {
+	scheduled := row.State == event.StateNew && sqlstore.NotDue(row) && !row.BlocksKey
 	return (f.Topic == "" || f.Topic == row.Topic) &&
-		(len(f.States) == 0 || slices.Contains(f.States, stateOf(row)) || scheduled && slices.Contains(f.States, relay.StateScheduled) ||
+		(len(f.States) == 0 || slices.Contains(f.States, stateOf(row)) || scheduled && slices.Contains(f.States, event.StateScheduled) ||
 			row.BlocksKey && slices.Contains(f.States, sqlstore.StateAhead))
 }
 
 // withoutRows returns those of the parked rows whose events are not in the outbox table, or not under the topic,
 // unless that is empty.
-func withoutRows(ctx context.Context, table *table.Unmarked, parked []relay.EventRow, topic string) ([]relay.EventRow, error) {
+func withoutRows(ctx context.Context, table *table.Unmarked, parked []event.EventRow, topic string) ([]event.EventRow, error) {
 	found, err := findTwins(ctx, table.SQL(), eventsOf(parked))
-	parked = slices.DeleteFunc(slices.Clone(parked), func(row relay.EventRow) bool {
+	parked = slices.DeleteFunc(slices.Clone(parked), func(row event.EventRow) bool {
 		twin := found.of(&row.Event)
 		return twin != nil && (topic == "" || topic == twin.Topic)
 	})
@@ -143,7 +143,7 @@ func withoutRows(ctx context.Context, table *table.Unmarked, parked []relay.Even
 }
 
 // List returns the events of the outbox table, and then those that are only parked.
-func (l *logOnly) List(ctx context.Context, f relay.Filter) (list []relay.EventRow, err error) {
+func (l *logOnly) List(ctx context.Context, f event.Filter) (list []event.EventRow, err error) {
 	table, err := l.historyRows(ctx, f)
 	if table == nil {
 		if err != nil {
@@ -157,7 +157,7 @@ func (l *logOnly) List(ctx context.Context, f relay.Filter) (list []relay.EventR
 	if !pastRows {
 		inAnyState := f
 		inAnyState.States, inAnyState.Limit, after = nil, 0, ""
-		err = l.overlaid(ctx, min(limit, lookupRows), l.listedCopies(), func(visit func(*relay.EventRow) error) error { return table.SQL().Walk(ctx, inAnyState, visit) }, func(row *relay.EventRow) error {
+		err = l.overlaid(ctx, min(limit, lookupRows), l.listedCopies(), func(visit func(*event.EventRow) error) error { return table.SQL().Walk(ctx, inAnyState, visit) }, func(row *event.EventRow) error {
 			if row.Payload = nil; selects(f, row) {
 				list = append(list, *row)
 			}
@@ -167,8 +167,8 @@ func (l *logOnly) List(ctx context.Context, f relay.Filter) (list []relay.EventR
 			return nil
 		})
 	}
-	for f.After, f.Limit = relay.RowID(after), lookupRows; err == nil && len(list) < limit; {
-		var page, alone []relay.EventRow
+	for f.After, f.Limit = event.RowID(after), lookupRows; err == nil && len(list) < limit; {
+		var page, alone []event.EventRow
 		if page, err = l.queue.List(ctx, f); len(page) == 0 {
 			break
 		}
@@ -182,7 +182,7 @@ func (l *logOnly) List(ctx context.Context, f relay.Filter) (list []relay.EventR
 }
 
 // Browse continues with the events that are only parked once it has reached the end of the outbox table.
-func (l *logOnly) Browse(ctx context.Context, f relay.Filter, w sqlstore.Window) (page sqlstore.Listing, err error) {
+func (l *logOnly) Browse(ctx context.Context, f event.Filter, w sqlstore.Window) (page sqlstore.Listing, err error) {
 	table, err := l.historyRows(ctx, f)
 	if table == nil {
 		if err != nil {
@@ -199,8 +199,8 @@ func (l *logOnly) Browse(ctx context.Context, f relay.Filter, w sqlstore.Window)
 		if page, err = table.SQL().Browse(ctx, inAnyState, w); err == nil {
 			err = l.overlay(ctx, page.Rows, l.listedCopies())
 		}
-		page.Rows = slices.DeleteFunc(page.Rows, func(row relay.EventRow) bool {
-			return !selects(f, &row) && (!sqlstore.SentTo(&row, f.Topic) || !selects(relay.Filter{States: f.States}, &row))
+		page.Rows = slices.DeleteFunc(page.Rows, func(row event.EventRow) bool {
+			return !selects(f, &row) && (!sqlstore.SentTo(&row, f.Topic) || !selects(event.Filter{States: f.States}, &row))
 		})
 		if err != nil || page.Next != "" {
 			return page, err
@@ -224,20 +224,20 @@ func (l *logOnly) Browse(ctx context.Context, f relay.Filter, w sqlstore.Window)
 }
 
 // Get prefers an unsent parked row, because that is what a relay will send.
-func (l *logOnly) Get(ctx context.Context, eventID string) (relay.EventRow, bool, error) {
-	var latest relay.EventRow
-	err := l.SQL().Walk(ctx, relay.Filter{EventIDs: []string{eventID}}, func(row *relay.EventRow) error {
-		if latest.Row == "" || latest.State == relay.StateSent && (row.State != relay.StateSent || row.SentAt.After(latest.SentAt)) {
+func (l *logOnly) Get(ctx context.Context, eventID string) (event.EventRow, bool, error) {
+	var latest event.EventRow
+	err := l.SQL().Walk(ctx, event.Filter{EventIDs: []string{eventID}}, func(row *event.EventRow) error {
+		if latest.Row == "" || latest.State == event.StateSent && (row.State != event.StateSent || row.SentAt.After(latest.SentAt)) {
 			latest = *row
 		}
 		return nil
 	})
 	latest.ParkedRow = latest.Row
 	isParked := latest.Row != ""
-	if err != nil || isParked && latest.State != relay.StateSent {
+	if err != nil || isParked && latest.State != event.StateSent {
 		return latest, isParked, err
 	}
-	table, err := l.historyRows(ctx, relay.Filter{})
+	table, err := l.historyRows(ctx, event.Filter{})
 	if table == nil {
 		return latest, isParked, err
 	}
@@ -249,22 +249,22 @@ func (l *logOnly) Get(ctx context.Context, eventID string) (relay.EventRow, bool
 		takeState(&row, &latest)
 		return row, true, nil
 	}
-	rows := []relay.EventRow{row}
+	rows := []event.EventRow{row}
 	err = l.overlay(ctx, rows, nil) // The parked table has no copy of it.
 	return rows[0], true, err
 }
 
-func (l *logOnly) Scan(ctx context.Context, since, until time.Time, visit func(*relay.EventRow) error) error {
+func (l *logOnly) Scan(ctx context.Context, since, until time.Time, visit func(*event.EventRow) error) error {
 	table, err := l.outboxRows(ctx)
 	if err != nil {
 		return err
 	}
-	scan := func(visit func(*relay.EventRow) error) error { return table.SQL().ScanEvents(ctx, since, until, visit) }
+	scan := func(visit func(*event.EventRow) error) error { return table.SQL().ScanEvents(ctx, since, until, visit) }
 	return l.overlaid(ctx, lookupRows, &sentCopies{parked: l.SQL(), all: l.cfg.Record.Timestamp != ""}, scan, visit)
 }
 
-func (l *logOnly) Precedes(ctx context.Context, a, b *relay.EventRow) (bool, error) {
-	found, err := findTwins(ctx, l.SQL(), []*relay.Event{&b.Event}, unsentStates...)
+func (l *logOnly) Precedes(ctx context.Context, a, b *event.EventRow) (bool, error) {
+	found, err := findTwins(ctx, l.SQL(), []*event.Event{&b.Event}, unsentStates...)
 	if twin := found.of(&b.Event); twin != nil {
 		return l.marked.Precedes(ctx, a, twin)
 	}
@@ -272,11 +272,11 @@ func (l *logOnly) Precedes(ctx context.Context, a, b *relay.EventRow) (bool, err
 }
 
 // Overtaken takes every newer row of the outbox table as sent.
-func (l *logOnly) Overtaken(ctx context.Context, rows []relay.EventRow) ([]string, error) {
-	if len(rows) == 0 || rows[0].State != relay.StateSent {
+func (l *logOnly) Overtaken(ctx context.Context, rows []event.EventRow) ([]string, error) {
+	if len(rows) == 0 || rows[0].State != event.StateSent {
 		return l.marked.Overtaken(ctx, rows)
 	}
-	table, err := l.historyRows(ctx, relay.Filter{})
+	table, err := l.historyRows(ctx, event.Filter{})
 	if table == nil {
 		return nil, err
 	}
@@ -323,7 +323,7 @@ func (l *logOnly) Requeue(ctx context.Context, ids []string, addHeader bool) (do
 	}
 	outbox, alone := splitIDs(ids)
 	err = l.withParked(ctx, func(queue *parked.Table) error {
-		var copies []relay.EventRow
+		var copies []event.EventRow
 		var bytes int64
 		flush := func() error {
 			err := queue.AddReplays(ctx, copies)
@@ -333,16 +333,16 @@ func (l *logOnly) Requeue(ctx context.Context, ids []string, addHeader bool) (do
 			copies, bytes = nil, 0
 			return err
 		}
-		read := func(visit func(*relay.EventRow) error) error { return table.SQL().ReadRows(ctx, outbox, visit) }
-		err := l.overlaid(ctx, lookupRows, &sentCopies{parked: l.SQL()}, read, func(row *relay.EventRow) error {
-			if row.State != relay.StateSent {
+		read := func(visit func(*event.EventRow) error) error { return table.SQL().ReadRows(ctx, outbox, visit) }
+		err := l.overlaid(ctx, lookupRows, &sentCopies{parked: l.SQL()}, read, func(row *event.EventRow) error {
+			if row.State != event.StateSent {
 				return nil
 			}
 			e := row.Event
-			if e.State, e.RetryCount = relay.StateFailed, 0; addHeader && !sqlstore.Replayed(&e) {
-				e.Headers = append(e.Headers, relay.Header{Name: sqlstore.ReplayHeader, Value: []byte("true")})
+			if e.State, e.RetryCount = event.StateFailed, 0; addHeader && !sqlstore.Replayed(&e) {
+				e.Headers = append(e.Headers, event.Header{Name: sqlstore.ReplayHeader, Value: []byte("true")})
 			}
-			if copies, bytes = append(copies, relay.EventRow{Event: e, NextRetryAt: now}), bytes+e.Size(); bytes < overlayBytes {
+			if copies, bytes = append(copies, event.EventRow{Event: e, NextRetryAt: now}), bytes+e.Size(); bytes < overlayBytes {
 				return nil
 			}
 			return flush()

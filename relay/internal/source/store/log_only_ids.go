@@ -3,11 +3,11 @@ package store
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // markParked records that rows were read from the parked table.
-func markParked(rows []relay.EventRow) []relay.EventRow {
+func markParked(rows []event.EventRow) []event.EventRow {
 	for i := range rows {
 		rows[i].ParkedRow = rows[i].Row
 	}
@@ -16,9 +16,9 @@ func markParked(rows []relay.EventRow) []relay.EventRow {
 
 // FindOutboxRows sets OutboxRow for events that were read from a parked table alone. List and Get leave that out,
 // because it scans an outbox table without an index on the event id.
-func FindOutboxRows(ctx context.Context, o Outbox, rows []relay.EventRow) error {
-	var parked []*relay.EventRow
-	var events []*relay.Event
+func FindOutboxRows(ctx context.Context, o Outbox, rows []event.EventRow) error {
+	var parked []*event.EventRow
+	var events []*event.Event
 	for i := range rows {
 		if row := &rows[i]; row.OutboxRow == "" && row.ParkedRow == row.Row {
 			parked, events = append(parked, row), append(events, &row.Event)

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
@@ -17,7 +17,7 @@ import (
 
 // withOtherPrivileges adds to a permission error what else the first start needs, so that one round of GRANTs is enough.
 func withOtherPrivileges(ctx context.Context, cfg *Target, table *parked.Table, role Role, err error) error {
-	if setup := relay.AsSetup(err); setup == nil || setup.Kind != relay.SetupPermission || role != Check && role != Relay {
+	if setup := event.AsSetup(err); setup == nil || setup.Kind != event.SetupPermission || role != Check && role != Relay {
 		return err
 	}
 	others := []error{table.CheckPrivileges(ctx)}
@@ -31,7 +31,7 @@ func withOtherPrivileges(ctx context.Context, cfg *Target, table *parked.Table, 
 		}
 	}
 	for _, other := range others {
-		if setup := relay.AsSetup(other); setup != nil && !strings.Contains(relay.AsSetup(err).Fix, setup.Fix) {
+		if setup := event.AsSetup(other); setup != nil && !strings.Contains(event.AsSetup(err).Fix, setup.Fix) {
 			err = preflight.Join(err, other)
 		}
 	}
@@ -41,13 +41,13 @@ func withOtherPrivileges(ctx context.Context, cfg *Target, table *parked.Table, 
 // parkedTablesMissing is the error of a command that does not create the tables. For doctor, which checks on the
 // relay's behalf, it includes the GRANTs.
 func parkedTablesMissing(ctx context.Context, cfg *Target, table *parked.Table, role Role, names []string) error {
-	missing := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + strings.Join(names, ", "), Reason: "does not exist or is not accessible",
+	missing := &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + strings.Join(names, ", "), Reason: "does not exist or is not accessible",
 		Fix: "start a relay, or run with this configuration: postrider schema apply"}
 	if role != Check {
 		missing.Fix += "\nif that is denied, " + db.ApplyAsAdministrator
 		return missing
 	}
-	if denied := relay.AsSetup(table.CheckPrivileges(ctx)); denied != nil {
+	if denied := event.AsSetup(table.CheckPrivileges(ctx)); denied != nil {
 		missing.Fix = denied.Fix
 	}
 	return preflight.Join(missing, checkSnapshotAccess(ctx, cfg, table))
@@ -83,8 +83,8 @@ func explainHidden(ctx context.Context, cfg *Target, err error) error {
 		denied = log.(cdc.Checker).Check(ctx, true)
 		_ = log.Close()
 	}
-	setup := relay.AsSetup(denied)
-	if setup == nil || setup.Kind != relay.SetupPermission {
+	setup := event.AsSetup(denied)
+	if setup == nil || setup.Kind != event.SetupPermission {
 		return err
 	}
 	setup.Fix += "\n" + parked.Remedies(hidden, cfg.Outbox.Table)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -52,7 +52,7 @@ func (l *logOnly) prunePublished(ctx context.Context, o PruneOptions, unrecorded
 	}
 	table := rows.AsSent()
 	if refusal := l.Can(ctx, SelectByAge); refusal != nil {
-		if any, err := table.List(ctx, relay.Filter{Limit: 1}); len(any) == 0 { // services delete their rows at once
+		if any, err := table.List(ctx, event.Filter{Limit: 1}); len(any) == 0 { // services delete their rows at once
 			return 0, err
 		}
 		return 0, refusal
@@ -153,7 +153,7 @@ func (l *logOnly) deleteOutboxRowsFirst(ctx context.Context, parked *sqlstore.Ad
 }
 
 // deleteOutboxRows returns those of the parked rows that have no outbox row afterwards.
-func (l *logOnly) deleteOutboxRows(ctx context.Context, dead []relay.EventRow) ([]relay.EventRow, error) {
+func (l *logOnly) deleteOutboxRows(ctx context.Context, dead []event.EventRow) ([]event.EventRow, error) {
 	rows, err := l.outboxRows(ctx)
 	if err != nil {
 		return nil, err
@@ -184,7 +184,7 @@ func (l *logOnly) withoutRedirects(ctx context.Context, ids []string) ([]string,
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	rows, err := l.historyRows(ctx, relay.Filter{})
+	rows, err := l.historyRows(ctx, event.Filter{})
 	if rows == nil {
 		return ids, err
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
@@ -26,7 +26,7 @@ type parkedQueue struct {
 	since time.Time // when it first saw that one
 }
 
-func openParkedQueue(ctx context.Context, o relay.StoreOptions) (*table.Store, error) {
+func openParkedQueue(ctx context.Context, o event.StoreOptions) (*table.Store, error) {
 	return table.OpenParked(ctx, drivers.Connect, o, parked.Mapping(o.Table.Name))
 }
 
@@ -35,23 +35,23 @@ func (l *logOnly) Queue() Queue { return &parkedQueue{Store: l.table, outbox: l}
 // Fetch holds a scheduled event back until the log has been read up to its due time, because the log may still have earlier
 // events of its key. It then looks at the outbox row, since the log does not show that a service has postponed it. An event
 // with a short delay keeps its place, and so needs only the second step.
-func (q *parkedQueue) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (q *parkedQueue) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	got, due, err := table.FetchWithShortDelays(ctx, q.Store, f)
 	if q.outbox.cfg.Table().Own { // There an operator's retry leaves a short delay, and the outbox row's time must not undo it.
 		clear(due)
 	}
-	anyScheduled := slices.ContainsFunc(got.Events, func(e *relay.Event) bool { return !e.NotBefore.IsZero() })
+	anyScheduled := slices.ContainsFunc(got.Events, func(e *event.Event) bool { return !e.NotBefore.IsZero() })
 	if err != nil || len(due) == 0 && !anyScheduled {
 		return got, err
 	}
 	read := q.read // A newer bookmark may cover rows that were parked after this read.
-	early := func(e *relay.Event) bool { return e.NotBefore.After(read) }
+	early := func(e *event.Event) bool { return e.NotBefore.After(read) }
 	if anyScheduled {
 		if err := q.readBookmark(ctx); err != nil {
-			return relay.Fetched{}, err
+			return event.Fetched{}, err
 		}
 	}
-	var delayed []*relay.Event
+	var delayed []*event.Event
 	for _, e := range got.Events {
 		if at := cmp.Or(e.NotBefore, due[e.Row]); !at.IsZero() && !early(e) {
 			delayed, due[e.Row] = append(delayed, e), at
@@ -59,10 +59,10 @@ func (q *parkedQueue) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, 
 	}
 	postponed, err := q.outbox.postpone(ctx, delayed, due)
 	if err != nil {
-		return relay.Fetched{}, err
+		return event.Fetched{}, err
 	}
 	waits := map[string]bool{}
-	got.Events = slices.DeleteFunc(got.Events, func(e *relay.Event) bool {
+	got.Events = slices.DeleteFunc(got.Events, func(e *event.Event) bool {
 		if e.Key != nil && early(e) {
 			waits[*e.Key] = true
 		}
@@ -83,7 +83,7 @@ func (q *parkedQueue) readBookmark(ctx context.Context) error {
 	}
 	// A parked event shows that the reader has come this far, before a bookmark says so. Without that, a failed event could be
 	// retried while a scheduled one that precedes it is held back.
-	newest, err := q.SQL().Newest(ctx, relay.Filter{Limit: 1})
+	newest, err := q.SQL().Newest(ctx, event.Filter{Limit: 1})
 	if len(newest) > 0 && newest[0].Age > 0 && newest[0].CreatedAt.After(q.read) {
 		q.read = newest[0].CreatedAt
 	}
@@ -101,7 +101,7 @@ func (q *parkedQueue) readerIsSilent(stamp int64) bool {
 
 // postpone gives parked events the later times that their outbox rows have, and returns those. A missing row changes nothing,
 // since many services delete it in the transaction that writes it.
-func (l *logOnly) postpone(ctx context.Context, events []*relay.Event, due map[relay.RowID]time.Time) (later map[relay.RowID]time.Time, err error) {
+func (l *logOnly) postpone(ctx context.Context, events []*event.Event, due map[event.RowID]time.Time) (later map[event.RowID]time.Time, err error) {
 	if len(events) == 0 {
 		return nil, nil
 	}
@@ -115,7 +115,7 @@ func (l *logOnly) postpone(ctx context.Context, events []*relay.Event, due map[r
 	if err != nil {
 		return nil, err
 	}
-	later = map[relay.RowID]time.Time{}
+	later = map[event.RowID]time.Time{}
 	for _, e := range events {
 		if row := current.of(e); row != nil && row.NextRetryAt.Sub(due[e.Row]) > time.Millisecond {
 			later[e.Row] = row.NextRetryAt

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
@@ -85,24 +85,24 @@ func (r *LogReader) hasMarks(ctx context.Context) (bool, error) {
 	if r.polled == nil || !r.polled.SQL().KeepsSent() {
 		return false, nil
 	}
-	sent, err := r.polled.List(ctx, relay.Filter{States: []relay.State{relay.StateSent}, Limit: 1})
+	sent, err := r.polled.List(ctx, event.Filter{States: []event.State{event.StateSent}, Limit: 1})
 	return len(sent) > 0, err
 }
 
 func (r *LogReader) refusal(reason, fix string) error {
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + r.cfg.Outbox.Table, Reason: reason, Fix: fix}
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + r.cfg.Outbox.Table, Reason: reason, Fix: fix}
 }
 
 // Snapshot parks existing rows in the state that their events have, and leaves out those that wait there already.
-func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (string, error)) error {
+func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func([]*event.Event) error) (string, error)) error {
 	queue, err := openExclusive(ctx, r.cfg, parked.Mapping(r.cfg.Outbox.Table), Read)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = queue.Close() }()
 	waiting := twins{}
-	err = queue.SQL().Walk(ctx, relay.Filter{States: unsentStates}, func(row *relay.EventRow) error {
-		waiting[row.ID] = append(waiting[row.ID], &relay.EventRow{Event: relay.Event{CreatedAt: row.CreatedAt}})
+	err = queue.SQL().Walk(ctx, event.Filter{States: unsentStates}, func(row *event.EventRow) error {
+		waiting[row.ID] = append(waiting[row.ID], &event.EventRow{Event: event.Event{CreatedAt: row.CreatedAt}})
 		return nil
 	})
 	if err != nil {
@@ -117,32 +117,32 @@ func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func(
 	if err != nil {
 		return err
 	}
-	return r.ParkRows(ctx, seq, func(add func([]relay.EventRow) error) (string, error) {
+	return r.ParkRows(ctx, seq, func(add func([]event.EventRow) error) (string, error) {
 		addFirst := sync.OnceValue(func() error { // not before fill has created the slot, which would wait for the transaction
 			if table == nil {
 				return nil
 			}
 			// The snapshot has begun, and has the due times that were then in the future. It cannot tell the others from
 			// those of ordinary rows, and it does not read updated_at.
-			err := table.WalkOverdue(ctx, func(row *relay.EventRow) error {
+			err := table.WalkOverdue(ctx, func(row *event.EventRow) error {
 				stored.add(row)
 				return nil
 			})
 			if err != nil {
 				return err
 			}
-			return table.ReadRows(ctx, first, func(row *relay.EventRow) error {
+			return table.ReadRows(ctx, first, func(row *event.EventRow) error {
 				waiting.add(row)
-				return add([]relay.EventRow{*row})
+				return add([]event.EventRow{*row})
 			})
 		})
 		checkOrder := r.snapshotOrderCheck()
-		start, err := fill(func(events []*relay.Event) error {
+		start, err := fill(func(events []*event.Event) error {
 			checkOrder(events)
 			if err := addFirst(); err != nil {
 				return err
 			}
-			rows := make([]relay.EventRow, 0, len(events))
+			rows := make([]event.EventRow, 0, len(events))
 			for _, e := range events {
 				row := parked.RowOf(e)
 				if state := stored.of(e); state != nil {
@@ -170,7 +170,7 @@ func (r *LogReader) storedStates(ctx context.Context) (stored *sqlstore.Admin, r
 	}
 	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(r.cfg, Read))
 	if err != nil {
-		if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable && !table.AboutCompanion(setup) {
+		if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable && !table.AboutCompanion(setup) {
 			err = nil // the snapshot reports what it needs
 		}
 		return nil, func() {}, err
@@ -187,9 +187,9 @@ func carriedStates(ctx context.Context, table, queue *sqlstore.Admin) (stored tw
 	if stored = (twins{}); table == nil {
 		return stored, nil, nil
 	}
-	var rows []relay.EventRow
+	var rows []event.EventRow
 	hasDiscard := map[string]bool{}
-	err = table.Walk(ctx, relay.Filter{States: []relay.State{relay.StateFailed, relay.StateDead, relay.StateDiscarded}}, func(row *relay.EventRow) error {
+	err = table.Walk(ctx, event.Filter{States: []event.State{event.StateFailed, event.StateDead, event.StateDiscarded}}, func(row *event.EventRow) error {
 		if row.Payload = nil; row.Discarded && row.Key != nil {
 			hasDiscard[*row.Key] = true
 		}
@@ -203,7 +203,7 @@ func carriedStates(ctx context.Context, table, queue *sqlstore.Admin) (stored tw
 	for i := range rows {
 		switch row := &rows[i]; {
 		case copied.of(&row.Event) != nil: // before an earlier snapshot, so its state is out of date
-			row.State, row.RetryCount, row.LastError = relay.StateNew, 0, ""
+			row.State, row.RetryCount, row.LastError = event.StateNew, 0, ""
 			stored.add(row)
 		case row.Discarded || row.Key != nil && hasDiscard[*row.Key]:
 			first = append(first, string(row.Row))

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/partition"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
@@ -55,20 +55,20 @@ func (m *marked) OpenLog(context.Context, *slog.Logger) (*LogReader, error) { re
 
 func (m *marked) Can(ctx context.Context, op Operation) error { return op.check(ctx, &m.cfg.Config, m) }
 
-func (m *marked) Browse(ctx context.Context, f relay.Filter, w sqlstore.Window) (sqlstore.Listing, error) {
+func (m *marked) Browse(ctx context.Context, f event.Filter, w sqlstore.Window) (sqlstore.Listing, error) {
 	return m.SQL().Browse(ctx, f, w)
 }
 
-func (m *marked) Scan(ctx context.Context, since, until time.Time, visit func(*relay.EventRow) error) error {
+func (m *marked) Scan(ctx context.Context, since, until time.Time, visit func(*event.EventRow) error) error {
 	return m.SQL().ScanEvents(ctx, since, until, visit)
 }
 
-func (m *marked) Precedes(ctx context.Context, a, b *relay.EventRow) (bool, error) {
+func (m *marked) Precedes(ctx context.Context, a, b *event.EventRow) (bool, error) {
 	ids, err := m.SQL().Sorted(ctx, []string{string(a.Row), string(b.Row)})
 	return a.Row != b.Row && len(ids) == 2 && ids[0] == string(a.Row), err
 }
 
-func (m *marked) Overtaken(ctx context.Context, rows []relay.EventRow) ([]string, error) {
+func (m *marked) Overtaken(ctx context.Context, rows []event.EventRow) ([]string, error) {
 	return m.SQL().Overtaken(ctx, RowIDs(rows))
 }
 
@@ -85,7 +85,7 @@ func (m *marked) Pruner(_ context.Context, o PruneOptions) (*retention.Pruner, e
 }
 
 // RowIDs returns the row ids of events.
-func RowIDs(rows []relay.EventRow) []string {
+func RowIDs(rows []event.EventRow) []string {
 	ids := make([]string, len(rows))
 	for i := range rows {
 		ids[i] = string(rows[i].Row)
@@ -103,7 +103,7 @@ func CheckMode(ctx context.Context, o Outbox) error {
 
 // WrongMode is CheckMode as a warning, for commands that only read.
 func WrongMode(ctx context.Context, o Outbox) string {
-	if setup := relay.AsSetup(CheckMode(ctx, o)); setup != nil && setup.Kind == relay.SetupConflict {
+	if setup := event.AsSetup(CheckMode(ctx, o)); setup != nil && setup.Kind == event.SetupConflict {
 		return "the table is in log-only mode, so this configuration shows published events as unsent; set relay.source: tail and relay.after_send: leave"
 	}
 	return ""

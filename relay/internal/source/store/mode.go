@@ -7,7 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
@@ -48,7 +48,7 @@ func ApplyMode(ctx context.Context, cfg *Target, o ModeOptions) (ModeChange, err
 		c.result.To = ModeLogOnly
 	}
 	if o.Delete && cfg.LogOnly() {
-		return c.result, &relay.SetupError{Kind: relay.SetupUsage, Thing: "--delete-published", Reason: "applies only when leaving log-only mode", Fix: "omit it"}
+		return c.result, &event.SetupError{Kind: event.SetupUsage, Thing: "--delete-published", Reason: "applies only when leaving log-only mode", Fix: "omit it"}
 	}
 	err := c.run(ctx)
 	return c.result, err
@@ -273,7 +273,7 @@ func (c *modeChange) wantsSnapshot(ctx context.Context, s *logSource, lanes Lane
 		return marks, err
 	}
 	errRows := errors.New("the table has rows")
-	err := s.Log.(cdc.Previewer).PreviewSnapshot(ctx, func(*relay.Event) error { return errRows })
+	err := s.Log.(cdc.Previewer).PreviewSnapshot(ctx, func(*event.Event) error { return errRows })
 	if errors.Is(err, errRows) {
 		return false, logrelay.ErrSnapshotUnset
 	}
@@ -283,6 +283,6 @@ func (c *modeChange) wantsSnapshot(ctx context.Context, s *logSource, lanes Lane
 // withMode returns the configuration of the same outbox with another relay.after_send.
 func withMode(cfg *Target, afterSend string) *Target {
 	other := *cfg
-	other.Relay.AfterSend, other.Relay.Claim = afterSend, relay.ClaimLanes
+	other.Relay.AfterSend, other.Relay.Claim = afterSend, event.ClaimLanes
 	return &other
 }

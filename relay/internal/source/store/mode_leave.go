@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -52,7 +52,7 @@ type departure struct {
 	queue   Queue // the parked table, locked
 	rows    *table.Unmarked
 	moves   []move
-	topics  map[relay.RowID]string // of the sent events that were redirected
+	topics  map[event.RowID]string // of the sent events that were redirected
 }
 
 // leaveLogOnly gives each row the state of its event, so that a polling relay sends only the unsent ones, and then
@@ -203,9 +203,9 @@ func (d *departure) strandedInLog(ctx context.Context, st SourceStatus) (int, er
 	if err != nil || d.next == nil {
 		return len(unpublished), err
 	}
-	events := make([]*relay.Event, 0, len(unpublished))
+	events := make([]*event.Event, 0, len(unpublished))
 	for id := range unpublished {
-		events = append(events, &relay.Event{ID: id})
+		events = append(events, &event.Event{ID: id})
 	}
 	stranded := 0
 	for part := range slices.Chunk(events, lookupRows) {
@@ -250,7 +250,7 @@ func (s *logSource) published(rows *table.Unmarked, parked *sqlstore.Admin, find
 	if s.cfg.Outbox.Where != "" {
 		p.find = find
 		if find == nil {
-			p.find = func(context.Context, func(func(*relay.EventRow) error) error) (map[string]bool, error) {
+			p.find = func(context.Context, func(func(*event.EventRow) error) error) (map[string]bool, error) {
 				return nil, nil
 			}
 		}

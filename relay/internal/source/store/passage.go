@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -38,11 +38,11 @@ type passage struct {
 }
 
 // passed returns a test for rows that have been read, or nil if there is no answer in time.
-func (l *logOnly) passed(ctx context.Context, events []*relay.Event) func(eventID string) bool {
+func (l *logOnly) passed(ctx context.Context, events []*event.Event) func(eventID string) bool {
 	p := &l.passage
 	p.Lock()
 	defer p.Unlock()
-	newer := func(e *relay.Event) bool {
+	newer := func(e *event.Event) bool {
 		return p.unpublished != nil && !p.unpublished[e.ID] && e.CreatedAt.After(p.asked)
 	}
 	if time.Now().After(p.expires) || slices.ContainsFunc(events, newer) {
@@ -131,7 +131,7 @@ func (s *logSource) position(ctx context.Context) (*cdc.Position, error) {
 // caller holds the parked table's lock.
 func (s *logSource) unpublished(ctx context.Context, after cdc.Position) (map[string]bool, error) {
 	ids := map[string]bool{}
-	err := s.peek(ctx, after, func(e *relay.Event) error {
+	err := s.peek(ctx, after, func(e *event.Event) error {
 		if ids[strings.Clone(e.ID)] = true; len(ids) > maxUnpublished { // the id may share memory with its row
 			return s.conflict(fmt.Sprintf("the log holds more than %d unpublished events", maxUnpublished), hintDrain)
 		}
@@ -143,7 +143,7 @@ func (s *logSource) unpublished(ctx context.Context, after cdc.Position) (map[st
 	return ids, nil
 }
 
-func (s *logSource) peek(ctx context.Context, after cdc.Position, visit func(*relay.Event) error) (err error) {
+func (s *logSource) peek(ctx context.Context, after cdc.Position, visit func(*event.Event) error) (err error) {
 	defer func() { err = cmp.Or(logrelay.OperatorError(err), err) }()
 	stream, err := s.Log.Open(ctx, after)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"os"
 	"sync/atomic"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -36,7 +36,7 @@ func NewPin(ctx context.Context, cfg *Target, q Queue) (p *Pin, err error) {
 }
 
 // Hold checks a table that a marking relay has opened, now and after each read.
-func (p *Pin) Hold(ctx context.Context, opened relay.Store) error {
+func (p *Pin) Hold(ctx context.Context, opened event.Store) error {
 	s := opened.(*table.Store)
 	table.CheckFetches(s, p.Check)
 	p.held.Store(s)

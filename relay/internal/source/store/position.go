@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
@@ -54,7 +54,7 @@ func openSource(ctx context.Context, cfg *Target, logger *slog.Logger) (s *logSo
 		return nil, err
 	}
 	if _, _, err := cfg.Cluster.Settings(); err != nil {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka.bootstrap.servers", Reason: "is needed to read the log position",
+		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "kafka.bootstrap.servers", Reason: "is needed to read the log position",
 			Fix: "set it, or pass --bootstrap-servers"}
 	}
 	logger = orDiscard(logger)
@@ -162,7 +162,7 @@ func (st SourceStatus) Recovery() string {
 }
 
 func (s *logSource) conflict(reason, fix string) error {
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox " + s.cfg.Outbox.Name, Reason: reason, Fix: fix}
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "outbox " + s.cfg.Outbox.Name, Reason: reason, Fix: fix}
 }
 
 func storedCheckpoint(ctx context.Context, cfg *Target, outbox string, log *slog.Logger) (raw []byte, err error) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
@@ -50,7 +50,7 @@ func (s *logSource) planRecovery(ctx context.Context, lost SourceStatus, locate 
 	}
 	if former := r.formerName(); former != "" && lost.checkpoint == nil {
 		raw, err := storedCheckpoint(ctx, s.cfg, former, s.logger)
-		if err != nil && relay.AsSetup(err) == nil { // A refusal means that the name is someone else's now.
+		if err != nil && event.AsSetup(err) == nil { // A refusal means that the name is someone else's now.
 			return nil, err
 		}
 		if c, _ := logrelay.ParseCheckpoint(raw); c != nil && c.Gap == nil && c.Stamp <= r.bookmark.Stamp {
@@ -160,9 +160,9 @@ func (r *recovery) run(ctx context.Context, stored *logrelay.Checkpoint) (parked
 	if r.from == nil {
 		read = r.Log.Init
 	}
-	_, err = logrelay.Restart(ctx, r, stored, func(add func([]*relay.Event) error) (cdc.Position, error) {
-		return read(ctx, func(events []*relay.Event) error {
-			events = slices.DeleteFunc(events, func(e *relay.Event) bool {
+	_, err = logrelay.Restart(ctx, r, stored, func(add func([]*event.Event) error) (cdc.Position, error) {
+		return read(ctx, func(events []*event.Event) error {
+			events = slices.DeleteFunc(events, func(e *event.Event) bool {
 				hash := eventHash(e)
 				known := r.known[hash]
 				if r.recreated { // A dump inserts the unpublished events a second time too.
@@ -178,7 +178,7 @@ func (r *recovery) run(ctx context.Context, stored *logrelay.Checkpoint) (parked
 }
 
 // eventHash includes the row and the time, because event ids can repeat after a TRUNCATE.
-func eventHash(e *relay.Event) uint64 {
+func eventHash(e *event.Event) uint64 {
 	return maphash.Comparable(copySeed, struct {
 		id, row string
 		created int64
@@ -186,7 +186,7 @@ func eventHash(e *relay.Event) uint64 {
 }
 
 // readLog visits the events from r.from to the present end of the log, and returns that end.
-func (r *recovery) readLog(ctx context.Context, visit func([]*relay.Event) error) (cdc.Position, error) {
+func (r *recovery) readLog(ctx context.Context, visit func([]*event.Event) error) (cdc.Position, error) {
 	seq, _, err := r.State(ctx)
 	if err != nil {
 		return cdc.Position{}, err
@@ -201,7 +201,7 @@ func (r *recovery) readLog(ctx context.Context, visit func([]*relay.Event) error
 		if err != nil {
 			return cdc.Position{}, err
 		}
-		var events []*relay.Event
+		var events []*event.Event
 		for _, c := range batch.Changes {
 			done := index < r.from.Count && (seq >= r.from.Seq || !slices.Contains(r.from.Park, index))
 			r.recreated = r.recreated || !c.Recreated.IsZero()
@@ -230,9 +230,9 @@ func (r *recovery) survey(ctx context.Context) error {
 	}
 	defer func() { _ = queue.Close() }()
 	copies := &sentCopies{parked: queue.SQL(), all: true}
-	var page []*relay.Event
+	var page []*event.Event
 	var bytes int64
-	add := func(e *relay.Event) error {
+	add := func(e *event.Event) error {
 		if page, bytes = append(page, new(*e)), bytes+e.Size(); bytes < pageBytes && len(page) < pageRows {
 			return nil
 		}
@@ -242,7 +242,7 @@ func (r *recovery) survey(ctx context.Context) error {
 	if r.from == nil {
 		err = r.Log.(cdc.Previewer).PreviewSnapshot(ctx, add)
 	} else {
-		_, err = r.readLog(ctx, func(events []*relay.Event) (err error) {
+		_, err = r.readLog(ctx, func(events []*event.Event) (err error) {
 			for i := 0; err == nil && i < len(events); i++ {
 				err = add(events[i])
 			}
@@ -255,15 +255,15 @@ func (r *recovery) survey(ctx context.Context) error {
 	return err
 }
 
-func (r *recovery) sortOut(ctx context.Context, events []*relay.Event, copies *sentCopies) error {
-	locations, err := r.locate(ctx, func(visit func(*relay.EventRow) error) (err error) {
+func (r *recovery) sortOut(ctx context.Context, events []*event.Event, copies *sentCopies) error {
+	locations, err := r.locate(ctx, func(visit func(*event.EventRow) error) (err error) {
 		for i := 0; err == nil && i < len(events); i++ {
-			err = visit(&relay.EventRow{Event: *events[i]})
+			err = visit(&event.EventRow{Event: *events[i]})
 		}
 		return err
 	})
 	// The log has few events that were published, so it can do without the search. A table has them all.
-	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable && r.from != nil {
+	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable && r.from != nil {
 		r.logger.Warn("cannot check whether events are already in their topics; some may be published again", "error", err.Error())
 		locations, err = make([]Location, len(events)), nil
 	}

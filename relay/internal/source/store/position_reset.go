@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
@@ -33,7 +33,7 @@ type ResetOptions struct {
 }
 
 // ErrSnapshotChoice means that a reset needs --snapshot or --no-snapshot.
-var ErrSnapshotChoice = &relay.SetupError{Kind: relay.SetupUsage, Thing: "source reset", Reason: "choose whether to take a snapshot",
+var ErrSnapshotChoice = &event.SetupError{Kind: event.SetupUsage, Thing: "source reset", Reason: "choose whether to take a snapshot",
 	Fix: "add --snapshot to publish the rows in the table; published events are duplicated\nadd --no-snapshot to skip them; unpublished events will be missing"}
 
 // ResetSource moves the log position to the end of the log. Parked events are kept.

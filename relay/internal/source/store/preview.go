@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
@@ -38,7 +38,7 @@ func BeforeSnapshot(ctx context.Context, cfg *Target, f func(*sqlstore.Admin) er
 		return err
 	}
 	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(cfg, Read))
-	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
+	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable {
 		return nil // The snapshot reports what it needs.
 	} else if err != nil {
 		return err
@@ -48,7 +48,7 @@ func BeforeSnapshot(ctx context.Context, cfg *Target, f func(*sqlstore.Admin) er
 }
 
 // WalkSnapshot visits the rows that a snapshot would publish, until visit returns false.
-func WalkSnapshot(ctx context.Context, cfg *Target, visit func(*relay.EventRow) bool) error {
+func WalkSnapshot(ctx context.Context, cfg *Target, visit func(*event.EventRow) bool) error {
 	log, err := ChangeLog(ctx, cfg, nil)
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func WalkSnapshot(ctx context.Context, cfg *Target, visit func(*relay.EventRow) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	enough, rule := errors.New("scan limit reached"), mapping.ScheduleRule(cfg.Table())
-	err = log.(cdc.Previewer).PreviewSnapshot(ctx, func(e *relay.Event) error {
+	err = log.(cdc.Previewer).PreviewSnapshot(ctx, func(e *event.Event) error {
 		row := parked.RowOf(e)
 		row.BlocksKey = !e.NotBefore.IsZero() && rule.Kind(e.NotBefore, e.CreatedAt) == schedule.Ordinary
 		if visit(&row) {
@@ -74,7 +74,7 @@ func WalkSnapshot(ctx context.Context, cfg *Target, visit func(*relay.EventRow) 
 
 // WalkUnread visits the events between the stored log position and the end of the log, and leaves the position alone.
 // It returns false if there is no position, or if a relay is reading the log.
-func WalkUnread(ctx context.Context, cfg *Target, visit func(*relay.Event) error) (bool, error) {
+func WalkUnread(ctx context.Context, cfg *Target, visit func(*event.Event) error) (bool, error) {
 	if started, err := HasQueue(ctx, cfg); !started {
 		return false, err
 	}

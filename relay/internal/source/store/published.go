@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -14,7 +14,7 @@ import (
 const pageRows = 200_000
 
 // Finder returns the ids of those events that have a committed record in Kafka.
-type Finder func(ctx context.Context, events func(visit func(*relay.EventRow) error) error) (map[string]bool, error)
+type Finder func(ctx context.Context, events func(visit func(*event.EventRow) error) error) (map[string]bool, error)
 
 // publishedRows establishes which rows of a log-only outbox were published, before they are marked or deleted.
 type publishedRows struct {
@@ -31,7 +31,7 @@ type publishedRows struct {
 
 // each visits, a page at a time, the ids of the published rows that meet a condition on the table.
 func (p *publishedRows) each(ctx context.Context, table *sqlstore.Admin, condition string, visit func(ids []string) error) error {
-	var page []*relay.Event
+	var page []*event.Event
 	flush := func() error {
 		if len(page) == 0 {
 			return nil
@@ -55,7 +55,7 @@ func (p *publishedRows) each(ctx context.Context, table *sqlstore.Admin, conditi
 	return flush()
 }
 
-func (p *publishedRows) among(ctx context.Context, events []*relay.Event) ([]string, error) {
+func (p *publishedRows) among(ctx context.Context, events []*event.Event) ([]string, error) {
 	unpublished, err := p.notPassed(ctx) // first, because passing a row may park it
 	if unpublished == nil {
 		return nil, err
@@ -65,13 +65,13 @@ func (p *publishedRows) among(ctx context.Context, events []*relay.Event) ([]str
 		return nil, err
 	}
 	var ids []string
-	var presumed []*relay.Event
+	var presumed []*event.Event
 	kept := map[string]bool{} // the id need not be unique
 	for _, e := range events {
 		switch twin := found.of(e); {
-		case twin != nil && twin.State != relay.StateSent && (!p.withReplays || !sqlstore.Replayed(&twin.Event)), twin == nil && heldBack(e.State), unpublished[e.ID]:
+		case twin != nil && twin.State != event.StateSent && (!p.withReplays || !sqlstore.Replayed(&twin.Event)), twin == nil && heldBack(e.State), unpublished[e.ID]:
 			kept[string(e.Row)] = true
-		case twin == nil && e.State != relay.StateSent && p.find != nil:
+		case twin == nil && e.State != event.StateSent && p.find != nil:
 			presumed = append(presumed, e)
 		default:
 			ids = append(ids, string(e.Row))
@@ -82,9 +82,9 @@ func (p *publishedRows) among(ctx context.Context, events []*relay.Event) ([]str
 }
 
 // recorded returns the row ids of those events that are in Kafka.
-func (p *publishedRows) recorded(ctx context.Context, events []*relay.Event) (ids []string, err error) {
+func (p *publishedRows) recorded(ctx context.Context, events []*event.Event) (ids []string, err error) {
 	var unknown []string
-	var missed []*relay.Event
+	var missed []*event.Event
 	for _, e := range events {
 		if p.unrecorded[e.ID] {
 			missed = append(missed, e)
@@ -92,7 +92,7 @@ func (p *publishedRows) recorded(ctx context.Context, events []*relay.Event) (id
 			unknown = append(unknown, string(e.Row))
 		}
 	}
-	replayed, err := findTwins(ctx, p.parked, missed, relay.StateSent) // spares each pass a search of the whole topic
+	replayed, err := findTwins(ctx, p.parked, missed, event.StateSent) // spares each pass a search of the whole topic
 	var found map[string]bool
 	if err == nil && len(unknown) > 0 {
 		found, err = p.findRows(ctx, unknown)
@@ -117,8 +117,8 @@ func (p *publishedRows) findRows(ctx context.Context, ids []string) (map[string]
 	if err != nil {
 		return nil, err
 	}
-	return p.find(ctx, func(visit func(*relay.EventRow) error) error {
-		return p.rows.SQL().ReadRows(ctx, ids, func(row *relay.EventRow) error {
+	return p.find(ctx, func(visit func(*event.EventRow) error) error {
+		return p.rows.SQL().ReadRows(ctx, ids, func(row *event.EventRow) error {
 			row.Topic = cmp.Or(topics[row.Row], row.Topic)
 			return visit(row)
 		})

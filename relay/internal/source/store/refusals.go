@@ -5,10 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/binding"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -21,13 +22,13 @@ func Refusals(ctx context.Context, cfg *Target, outbox Outbox) (found []prefligh
 	} else if !cfg.LogOnly() || !cfg.Table().Own {
 		found, err = table.Refusals(ctx, drivers.Connect, options(cfg, Read))
 	}
-	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
+	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable {
 		return nil, nil // Opening the table or its log reports that.
 	}
 	return slices.DeleteFunc(found, func(r preflight.Refusal) bool {
 		switch r.ID {
 		case preflight.NumericIDs: // Debezium's consumers know events by their bare ids.
-			return cfg.ChoosesIDPrefix() || cfg.Record.Profile == relay.ProfileDebezium
+			return cfg.ChoosesIDPrefix() || cfg.Record.Profile == record.ProfileDebezium
 		case preflight.UnrecordedOrder:
 			return !r.Always && mapping.Presets[cfg.Outbox.Preset].HasOrder
 		}
@@ -40,7 +41,7 @@ func FirstStart(ctx context.Context, cfg *Target) (first bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	err = cfg.Cluster.WithControlTopic(cfg.Outbox.Name, nil, func(t *control.Topic) (err error) {
-		first, err = binding.Unbound(ctx, t, cfg.Relay.Claim == relay.ClaimLanes)
+		first, err = binding.Unbound(ctx, t, cfg.Relay.Claim == event.ClaimLanes)
 		return err
 	})
 	return first, err

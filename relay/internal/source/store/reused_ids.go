@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"strconv"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -17,16 +17,16 @@ func warnOfReusedIDs(ctx context.Context, cfg *Target, q Queue, last position.Wi
 	if err != nil || cfg.LogOnly() {
 		return
 	}
-	if rows, err := q.SQL().Rows(ctx, []string{last.Row}); err != nil || len(rows) > 0 && rows[0].State == relay.StateSent {
+	if rows, err := q.SQL().Rows(ctx, []string{last.Row}); err != nil || len(rows) > 0 && rows[0].State == event.StateSent {
 		return // A new prefix also makes the last event look like another.
 	}
-	waiting, _ := q.List(ctx, relay.Filter{States: waitingStates, Limit: 1})
+	waiting, _ := q.List(ctx, event.Filter{States: waitingStates, Limit: 1})
 	if len(waiting) == 0 {
 		return
 	}
 	// Rows that wait behind a failure or for their time are normally below the last published one.
 	first := &waiting[0]
-	if first.State != relay.StateNew || sqlstore.NotDue(first) || mayBeReplay(first) {
+	if first.State != event.StateNew || sqlstore.NotDue(first) || mayBeReplay(first) {
 		return
 	}
 	if id, err := strconv.ParseInt(string(first.Row), 10, 64); err == nil && id <= reached && first.ID == cfg.Outbox.EventIDPrefix+string(first.Row) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
@@ -23,7 +23,7 @@ type SchemaPlan struct {
 	schema.Layout
 	logOnly       *config.Config      // nil if no parked tables are needed
 	ParkedOnly    bool                // the outbox table is the application's
-	companion     *relay.StoreOptions // of a polled table that may need one
+	companion     *event.StoreOptions // of a polled table that may need one
 	companionOnly bool                // the configuration rules out the standard tables
 	mayBeBasic    bool                // the live table has the last word on companionOnly
 }
@@ -39,7 +39,7 @@ func PlanSchema(cfg *config.Config, d outbox.Dialect, partitioned bool, only []s
 	case cfg.LogOnly():
 		p.logOnly, p.ParkedOnly = cfg, !table.Own
 	case !table.Own || mapping.Extended(table):
-		p.companion = &relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: "schema", Table: table, Claim: relay.ClaimLanes, Lanes: 1}
+		p.companion = &event.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: "schema", Table: table, Claim: event.ClaimLanes, Lanes: 1}
 		if table.Own { // it needs the companion as well as the standard tables
 			break
 		}
@@ -82,7 +82,7 @@ func (p SchemaPlan) takesStandardName(ctx context.Context, db *sql.DB, d outbox.
 // ignoreSetup drops the error of a table that is missing, unreadable or unlike its mapping, since the standard tables
 // do not depend on it.
 func ignoreSetup(err error) error {
-	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
+	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable {
 		return nil
 	}
 	return err
@@ -124,7 +124,7 @@ func (p SchemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, onl
 	}
 	if p.companion != nil {
 		created, err := table.CreateCompanion(ctx, drivers.Connect, *p.companion)
-		if setup := relay.AsSetup(err); setup != nil && p.companion.Table.Own && table.AboutCompanion(setup) {
+		if setup := event.AsSetup(err); setup != nil && p.companion.Table.Own && table.AboutCompanion(setup) {
 			return applied, err
 		}
 		return append(applied, created...), ignoreSetup(err)

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
@@ -49,7 +49,7 @@ func (l *logOnly) listedCopies() *sentCopies {
 }
 
 // find returns the sent copies of events. The latest of an event is the one that was sent last.
-func (c *sentCopies) find(ctx context.Context, events []*relay.Event) (found twins, err error) {
+func (c *sentCopies) find(ctx context.Context, events []*event.Event) (found twins, err error) {
 	if c == nil || len(events) == 0 {
 		return nil, nil
 	}
@@ -73,17 +73,17 @@ func (c *sentCopies) find(ctx context.Context, events []*relay.Event) (found twi
 		}()
 	}
 	if c.lookups++; c.lookups == 1 {
-		found, err = findTwins(ctx, c.parked, events, relay.StateSent)
+		found, err = findTwins(ctx, c.parked, events, event.StateSent)
 	} else {
 		found, err = c.findIndexed(ctx, events)
 	}
 	for _, rows := range found {
-		slices.SortStableFunc(rows, func(a, b *relay.EventRow) int { return a.SentAt.Compare(b.SentAt) })
+		slices.SortStableFunc(rows, func(a, b *event.EventRow) int { return a.SentAt.Compare(b.SentAt) })
 	}
 	return found, err
 }
 
-func (c *sentCopies) findIndexed(ctx context.Context, events []*relay.Event) (twins, error) {
+func (c *sentCopies) findIndexed(ctx context.Context, events []*event.Event) (twins, error) {
 	if c.lookups == 2 {
 		if err := c.buildIndex(ctx); err != nil {
 			return nil, fmt.Errorf("read the sent events of %s: %w", c.parked.Name, err)
@@ -128,8 +128,8 @@ func (c *sentCopies) buildIndex(ctx context.Context) error {
 }
 
 // topics returns, for those of the outbox rows that were redirected, the topic that they were last sent to.
-func (c *sentCopies) topics(ctx context.Context, table *sqlstore.Admin, ids []string) (map[relay.RowID]string, error) {
-	topics := map[relay.RowID]string{}
+func (c *sentCopies) topics(ctx context.Context, table *sqlstore.Admin, ids []string) (map[event.RowID]string, error) {
+	topics := map[event.RowID]string{}
 	for part := range slices.Chunk(ids, lookupRows) {
 		rows, err := table.Rows(ctx, part)
 		if err != nil {
@@ -149,7 +149,7 @@ func (c *sentCopies) topics(ctx context.Context, table *sqlstore.Admin, ids []st
 }
 
 // redirected reports whether a parked copy has another topic than the columns of its outbox row give.
-func redirected(row, parked *relay.EventRow) bool {
+func redirected(row, parked *event.EventRow) bool {
 	return parked.Topic != "" && (parked.Topic != row.Topic || redirect.Topic(row.LastError) != "")
 }
 
@@ -170,7 +170,7 @@ func redirectedAmong(ctx context.Context, parked, table *sqlstore.Admin, ids []s
 }
 
 // sentRedirects is sentCopies.topics for the whole outbox table.
-func sentRedirects(ctx context.Context, parked, table *sqlstore.Admin) (map[relay.RowID]string, error) {
+func sentRedirects(ctx context.Context, parked, table *sqlstore.Admin) (map[event.RowID]string, error) {
 	var rows []string
 	err := parked.EachID(ctx, namesTopic, func(ids []string) error {
 		found, err := redirectedAmong(ctx, parked, table, ids)

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/sqlite"
 	"github.com/postrider/postrider/schema"
 )
@@ -20,9 +20,9 @@ func TestSentCopies_GiveUpOnlyOnALargeTable(t *testing.T) {
 	defer db.Close()
 	_, err = db.Exec(schema.Print(outbox.SQLite))
 	require.NoError(t, err)
-	parked, err := sqlite.Open(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Table: relay.Table{Name: "outbox_events",
-		Columns: relay.Columns{ID: "id", EventID: "event_id", Payload: "payload", Topic: "topic", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at"},
-		States:  relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}}})
+	parked, err := sqlite.Open(t.Context(), event.StoreOptions{URL: "sqlite:" + path, Name: "test", Table: event.Table{Name: "outbox_events",
+		Columns: event.Columns{ID: "id", EventID: "event_id", Payload: "payload", Topic: "topic", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at"},
+		States:  event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}}})
 	require.NoError(t, err)
 	defer parked.Close()
 	findLate := func(rows int) twins {
@@ -31,7 +31,7 @@ func TestSentCopies_GiveUpOnlyOnALargeTable(t *testing.T) {
 			SELECT i, 'e' || i, 'Order', 'k', 'Created', 'chosen', 'SENT' FROM n`, rows)
 		require.NoError(t, err)
 		late := sentCopies{parked: parked.SQL(), deadline: time.Now().Add(-time.Second)}
-		found, err := late.find(t.Context(), []*relay.Event{{ID: "e1"}})
+		found, err := late.find(t.Context(), []*event.Event{{ID: "e1"}})
 		require.NoError(t, err)
 		return found
 	}

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/binding"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
@@ -25,7 +25,7 @@ func NewSite(ctx context.Context, cfg *Target, q Queue, search func(context.Cont
 	polled, columns := markedTable{position.ServerOf(q), q}, q.SQL().Columns
 	o := lineage.Options{
 		Table: polled, Outbox: cfg.Outbox.Name, EventIDPrefix: cfg.Outbox.EventIDPrefix, Addresses: addressesOf(cfg),
-		NoLanes: cfg.Relay.Claim != relay.ClaimLanes, LogOnly: cfg.LogOnly(), KeepsSent: q.SQL().KeepsSent(),
+		NoLanes: cfg.Relay.Claim != event.ClaimLanes, LogOnly: cfg.LogOnly(), KeepsSent: q.SQL().KeepsSent(),
 		Receipts: columns.KafkaOffset != "" && columns.CreatedAt != "", Search: search, FindReplays: replayFinder(q),
 	}
 	if o.LogOnly {

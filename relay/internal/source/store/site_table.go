@@ -3,7 +3,7 @@ package store
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
@@ -29,7 +29,7 @@ func (t markedTable) Find(ctx context.Context, w position.Witness) (lineage.Find
 		return lineage.Absent, err
 	case position.WitnessOf(w.Row, rows[0].ID, rows[0].AggregateID) != w:
 		return lineage.Reused, nil
-	case rows[0].State != relay.StateSent:
+	case rows[0].State != event.StateSent:
 		return lineage.Unmarked, nil
 	}
 	return lineage.Sent, nil
@@ -40,9 +40,9 @@ func (t markedTable) Continues(ctx context.Context, last position.Witness) (bool
 	return found == lineage.Sent || found == lineage.Unmarked, err
 }
 
-func (t markedTable) Row(ctx context.Context, id string) (row *relay.EventRow, err error) {
+func (t markedTable) Row(ctx context.Context, id string) (row *event.EventRow, err error) {
 	if t.isRowID(id) {
-		err = t.q.SQL().ReadRows(ctx, []string{id}, func(r *relay.EventRow) error {
+		err = t.q.SQL().ReadRows(ctx, []string{id}, func(r *event.EventRow) error {
 			row = new(*r)
 			return nil
 		})
@@ -50,8 +50,8 @@ func (t markedTable) Row(ctx context.Context, id string) (row *relay.EventRow, e
 	return row, err
 }
 
-func (t markedTable) Waiting(ctx context.Context) ([]relay.EventRow, error) {
-	return t.q.List(ctx, relay.Filter{States: waitingStates, Limit: 100})
+func (t markedTable) Waiting(ctx context.Context) ([]event.EventRow, error) {
+	return t.q.List(ctx, event.Filter{States: waitingStates, Limit: 100})
 }
 
 // isRowID checks an id that comes from Kafka, because a plain table puts it into SQL as it is.

@@ -3,7 +3,7 @@ package store
 import (
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -12,10 +12,10 @@ const idSampleOverlap = 1000
 
 // snapshotOrderCheck returns a function for the batches of a snapshot. It warns once if the snapshot is sorted by ids that seem to be
 // allocated in blocks.
-func (r *LogReader) snapshotOrderCheck() func([]*relay.Event) {
+func (r *LogReader) snapshotOrderCheck() func([]*event.Event) {
 	done := r.logger == nil || r.cfg.Outbox.OrderBy != "" || r.cfg.Table().Own
 	var sample []mapping.IDSample
-	return func(events []*relay.Event) {
+	return func(events []*event.Event) {
 		if done {
 			return
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
@@ -34,18 +34,18 @@ const (
 // Outbox is the events of one outbox, wherever their state is kept. A row id in a result is valid as Filter.After
 // with the same filter.
 type Outbox interface {
-	relay.Admin
-	relay.UnknownCounter
+	event.Admin
+	event.UnknownCounter
 	// Can returns nil, or why the outbox cannot support an operation and what would change that.
 	Can(ctx context.Context, op Operation) error
 	// Browse returns a page of events, newest first, for a bounded amount of work.
-	Browse(ctx context.Context, f relay.Filter, w sqlstore.Window) (sqlstore.Listing, error)
+	Browse(ctx context.Context, f event.Filter, w sqlstore.Window) (sqlstore.Listing, error)
 	// Scan visits, in sending order and with payloads, the events created in [since, until). A zero time is no bound.
-	Scan(ctx context.Context, since, until time.Time, visit func(*relay.EventRow) error) error
+	Scan(ctx context.Context, since, until time.Time, visit func(*event.EventRow) error) error
 	// Precedes reports whether a, which is unsent, comes before b in sending order.
-	Precedes(ctx context.Context, a, b *relay.EventRow) (bool, error)
+	Precedes(ctx context.Context, a, b *event.EventRow) (bool, error)
 	// Overtaken returns the row ids of those events, listed oldest first, whose key has a newer sent event.
-	Overtaken(ctx context.Context, rows []relay.EventRow) ([]string, error)
+	Overtaken(ctx context.Context, rows []event.EventRow) ([]string, error)
 	// Sorted returns the row ids of sent events in sending order.
 	Sorted(ctx context.Context, ids []string) ([]string, error)
 	// Requeue makes sent events due again, and returns their number.
@@ -69,9 +69,9 @@ type Outbox interface {
 // Queue is a table whose rows carry their state. The engine finds its optional methods by type assertion, so a wrapper
 // must embed the store itself, not this interface.
 type Queue interface {
-	relay.LaneStore
-	relay.Admin
-	relay.UnknownCounter
+	event.LaneStore
+	event.Admin
+	event.UnknownCounter
 	retention.Table
 	Notices() []string
 	Warnings() []string
@@ -81,7 +81,7 @@ type Queue interface {
 	DiagnoseTimeZone(ctx context.Context, previous string) (found *diagnosis.Diagnosis, marker string, err error)
 }
 
-// Open connects to the configured outbox once. A server that does not answer is a *relay.SetupError of kind
+// Open connects to the configured outbox once. A server that does not answer is a *event.SetupError of kind
 // SetupUnreachable.
 func Open(ctx context.Context, cfg *Target, role Role) (Outbox, error) {
 	if cfg.LogOnly() {
@@ -90,8 +90,8 @@ func Open(ctx context.Context, cfg *Target, role Role) (Outbox, error) {
 	return openMarked(ctx, cfg, role)
 }
 
-func options(cfg *Target, role Role) relay.StoreOptions {
-	o := relay.StoreOptions{
+func options(cfg *Target, role Role) event.StoreOptions {
+	o := event.StoreOptions{
 		URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Claim: cfg.Relay.Claim,
 		Lanes: int32(cfg.Relay.Lanes), ReadOnly: role == Read, OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout,
 	}
@@ -101,11 +101,11 @@ func options(cfg *Target, role Role) relay.StoreOptions {
 	return o
 }
 
-func openQueue(ctx context.Context, o relay.StoreOptions) (Queue, error) {
+func openQueue(ctx context.Context, o event.StoreOptions) (Queue, error) {
 	return opened(openTable(ctx, o))
 }
 
-func openTable(ctx context.Context, o relay.StoreOptions) (*table.Store, error) {
+func openTable(ctx context.Context, o event.StoreOptions) (*table.Store, error) {
 	return table.Open(ctx, drivers.Connect, o)
 }
 

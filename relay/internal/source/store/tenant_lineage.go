@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
@@ -19,7 +19,7 @@ import (
 // newcomer is a tenant that has never been relayed under its present name.
 type newcomer struct {
 	cfg    *Target
-	unsent []relay.EventRow // the oldest ones, with their payloads
+	unsent []event.EventRow // the oldest ones, with their payloads
 	oldest time.Time        // when the oldest row was created; zero if the table does not say
 	// renamed is set once it has taken over the progress of a tenant that is gone.
 	renamed bool
@@ -33,7 +33,7 @@ func inspectNewcomer(ctx context.Context, cfg *Target) (n *newcomer, err error) 
 		return n, err
 	}
 	defer func() { _ = q.Close() }()
-	unsent, err := q.List(ctx, relay.Filter{States: waitingStates, Limit: sampleRows})
+	unsent, err := q.List(ctx, event.Filter{States: waitingStates, Limit: sampleRows})
 	if err != nil || len(unsent) == 0 {
 		return n, err
 	}
@@ -41,7 +41,7 @@ func inspectNewcomer(ctx context.Context, cfg *Target) (n *newcomer, err error) 
 		return n, err
 	}
 	var size int64
-	return n, q.SQL().ReadRows(ctx, RowIDs(unsent), func(row *relay.EventRow) error {
+	return n, q.SQL().ReadRows(ctx, RowIDs(unsent), func(row *event.EventRow) error {
 		if size < sampleBytes {
 			n.unsent, size = append(n.unsent, *row), size+row.Size()
 		}
@@ -62,9 +62,9 @@ func refuseCopies(ctx context.Context, original *Target, newcomers []*newcomer, 
 	}
 	for _, n := range newcomers {
 		var copied bool
-		err := q.SQL().ReadRows(ctx, RowIDs(n.unsent), func(row *relay.EventRow) error {
+		err := q.SQL().ReadRows(ctx, RowIDs(n.unsent), func(row *event.EventRow) error {
 			id := strings.TrimPrefix(row.ID, original.Outbox.EventIDPrefix)
-			copied = copied || slices.ContainsFunc(n.unsent, func(own relay.EventRow) bool {
+			copied = copied || slices.ContainsFunc(n.unsent, func(own event.EventRow) bool {
 				return own.Row == row.Row && strings.TrimPrefix(own.ID, n.cfg.Outbox.EventIDPrefix) == id &&
 					own.CreatedAt.Equal(row.CreatedAt) && own.AggregateID == row.AggregateID && bytes.Equal(own.Payload, row.Payload)
 			})
@@ -103,7 +103,7 @@ func (n *newcomer) refuseIfPublished(ctx context.Context, others []*Target, loca
 			continue
 		}
 		searched[destination] = true
-		found, err := locator(other)(search, func(visit func(*relay.EventRow) error) (err error) {
+		found, err := locator(other)(search, func(visit func(*event.EventRow) error) (err error) {
 			for i := 0; err == nil && i < len(n.unsent); i++ {
 				row := n.unsent[i]
 				row.ID = other.Outbox.EventIDPrefix + strings.TrimPrefix(row.ID, n.cfg.Outbox.EventIDPrefix)
@@ -195,7 +195,7 @@ func (n *newcomer) succeed(ctx context.Context, former *Target, lanes []progress
 		return nil
 	}
 	marked, err := takeProgress(ctx, &renamed, former.Outbox.Name, lanes[0].Table, q, log)
-	if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupPermission {
+	if setup := event.AsSetup(err); setup != nil && setup.Kind == event.SetupPermission {
 		log.Warn("the tenant seems to be renamed, but its former progress cannot be read; events may be published again", "tenant_outbox", n.cfg.Outbox.Name, "error", err.Error())
 		return nil
 	}

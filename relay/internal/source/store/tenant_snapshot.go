@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -40,7 +40,7 @@ func (a *Arrivals) CreatedSinceStart(ctx context.Context, tenant *Target) bool {
 
 // oldestRow returns when the table's first row was created. It is zero if the table does not say.
 func oldestRow(ctx context.Context, table *sqlstore.Admin) (time.Time, error) {
-	rows, err := table.List(ctx, relay.Filter{Limit: 1})
+	rows, err := table.List(ctx, event.Filter{Limit: 1})
 	if len(rows) == 0 {
 		return time.Time{}, err
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
@@ -13,19 +13,19 @@ import (
 const lookupRows = 1000
 
 // unsentStates are those in which a parked row overrides the outbox row.
-var unsentStates = []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed, relay.StateDead, relay.StateDiscarded, relay.StateUnknown}
+var unsentStates = []event.State{event.StateNew, event.StateSending, event.StateFailed, event.StateDead, event.StateDiscarded, event.StateUnknown}
 
 // twins holds, by event id, the rows that events have in the other table of a log-only outbox. They have no payloads.
-type twins map[string][]*relay.EventRow
+type twins map[string][]*event.EventRow
 
-func (t twins) add(row *relay.EventRow) {
+func (t twins) add(row *event.EventRow) {
 	copied := *row
 	copied.Payload = nil
 	t[row.ID] = append(t[row.ID], &copied)
 }
 
 // of returns an event's latest row, or nil.
-func (t twins) of(e *relay.Event) *relay.EventRow {
+func (t twins) of(e *event.Event) *event.EventRow {
 	for _, row := range slices.Backward(t[e.ID]) {
 		if sameEvent(e, &row.Event) {
 			return row
@@ -36,15 +36,15 @@ func (t twins) of(e *relay.Event) *relay.EventRow {
 
 // sameEvent tells apart two events that share an id, as row ids do after a TRUNCATE. A change of outbox.time_zone
 // shifts the creation time, but only by quarters of an hour.
-func sameEvent(a, b *relay.Event) bool {
+func sameEvent(a, b *event.Event) bool {
 	return a.CreatedAt.IsZero() || b.CreatedAt.IsZero() || (a.CreatedAt.Sub(b.CreatedAt).Abs()+time.Millisecond)%(15*time.Minute) <= 2*time.Millisecond
 }
 
 // findTwins looks events up in a table, among the rows in the given states or in any.
-func findTwins(ctx context.Context, table *sqlstore.Admin, events []*relay.Event, states ...relay.State) (twins, error) {
+func findTwins(ctx context.Context, table *sqlstore.Admin, events []*event.Event, states ...event.State) (twins, error) {
 	found := twins{}
 	for part := range slices.Chunk(events, lookupRows) {
-		f := relay.Filter{States: states, Limit: 10 * lookupRows}
+		f := event.Filter{States: states, Limit: 10 * lookupRows}
 		for _, e := range part {
 			f.EventIDs = append(f.EventIDs, e.ID)
 		}
@@ -65,14 +65,14 @@ func findTwins(ctx context.Context, table *sqlstore.Admin, events []*relay.Event
 
 // parkedTwins returns the parked rows that decide the state of outbox rows. A large snapshot leaves many sent ones,
 // without an index on the event id, so those are looked up only where the row itself says otherwise.
-func parkedTwins(ctx context.Context, parked *sqlstore.Admin, events []*relay.Event) (twins, error) {
+func parkedTwins(ctx context.Context, parked *sqlstore.Admin, events []*event.Event) (twins, error) {
 	found, err := findTwins(ctx, parked, events, unsentStates...)
 	if err != nil {
 		return nil, err
 	}
-	sent, err := findTwins(ctx, parked, slices.DeleteFunc(slices.Clone(events), func(e *relay.Event) bool {
+	sent, err := findTwins(ctx, parked, slices.DeleteFunc(slices.Clone(events), func(e *event.Event) bool {
 		return !heldBack(e.State) || found.of(e) != nil
-	}), relay.StateSent)
+	}), event.StateSent)
 	for id, rows := range sent {
 		found[id] = append(rows, found[id]...)
 	}
@@ -80,12 +80,12 @@ func parkedTwins(ctx context.Context, parked *sqlstore.Admin, events []*relay.Ev
 }
 
 // heldBack reports whether the log reader does not publish a row that is in this state.
-func heldBack(state relay.State) bool {
-	return state == relay.StateDead || state == relay.StateDiscarded || state == relay.StateUnknown
+func heldBack(state event.State) bool {
+	return state == event.StateDead || state == event.StateDiscarded || state == event.StateUnknown
 }
 
-func eventsOf(rows []relay.EventRow) []*relay.Event {
-	events := make([]*relay.Event, len(rows))
+func eventsOf(rows []event.EventRow) []*event.Event {
+	events := make([]*event.Event, len(rows))
 	for i := range rows {
 		events[i] = &rows[i].Event
 	}
@@ -93,9 +93,9 @@ func eventsOf(rows []relay.EventRow) []*relay.Event {
 }
 
 // stateOf is a row's state, with StateDiscarded apart from StateDead.
-func stateOf(row *relay.EventRow) relay.State {
+func stateOf(row *event.EventRow) event.State {
 	if row.Discarded {
-		return relay.StateDiscarded
+		return event.StateDiscarded
 	}
 	return row.State
 }

@@ -3,15 +3,15 @@ package table
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
-// Counts implements relay.Admin.
-func (s *Store) Counts(ctx context.Context, bound int) (relay.Counts, error) {
+// Counts implements event.Admin.
+func (s *Store) Counts(ctx context.Context, bound int) (event.Counts, error) {
 	if err := s.db.Ready(ctx, false); err != nil {
-		return relay.Counts{}, err
+		return event.Counts{}, err
 	}
 	if s.plan.Counts != nil {
 		return s.plan.Counts(ctx, s.SQL(), bound)
@@ -19,32 +19,32 @@ func (s *Store) Counts(ctx context.Context, bound int) (relay.Counts, error) {
 	return s.SQL().Counts(ctx, bound)
 }
 
-// CountUnknown implements relay.UnknownCounter.
-func (s *Store) CountUnknown(ctx context.Context) (relay.Count, error) {
+// CountUnknown implements event.UnknownCounter.
+func (s *Store) CountUnknown(ctx context.Context) (event.Count, error) {
 	return s.layout.countUnknown(ctx)
 }
 
-// List implements relay.Admin.
-func (s *Store) List(ctx context.Context, f relay.Filter) ([]relay.EventRow, error) {
+// List implements event.Admin.
+func (s *Store) List(ctx context.Context, f event.Filter) ([]event.EventRow, error) {
 	return s.SQL().List(ctx, f)
 }
 
-// Get implements relay.Admin.
-func (s *Store) Get(ctx context.Context, eventID string) (relay.EventRow, bool, error) {
+// Get implements event.Admin.
+func (s *Store) Get(ctx context.Context, eventID string) (event.EventRow, bool, error) {
 	return s.SQL().Get(ctx, eventID)
 }
 
-// Retry implements relay.Admin.
-func (s *Store) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, skipped int64, err error) {
+// Retry implements event.Admin.
+func (s *Store) Retry(ctx context.Context, f event.Filter, dryRun bool) (done, skipped int64, err error) {
 	return s.SQL().Retry(ctx, f, dryRun)
 }
 
-// Discard implements relay.Admin.
-func (s *Store) Discard(ctx context.Context, f relay.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
+// Discard implements event.Admin.
+func (s *Store) Discard(ctx context.Context, f event.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
 	return s.SQL().Discard(ctx, f, reason, dryRun)
 }
 
-// KeepsDiscarded implements relay.Admin.
+// KeepsDiscarded implements event.Admin.
 func (s *Store) KeepsDiscarded() bool { return s.SQL().KeepsDiscarded() }
 
 // LockRetention takes the table's retention lock, or returns nil if it is held.
@@ -68,6 +68,6 @@ func (s *Store) SQL() *sqlstore.Admin {
 }
 
 // Redirects returns the topics that operators chose for rows. It is for the relay, not for use by applications.
-func (s *Store) Redirects(ctx context.Context, rows []relay.RowID) (map[relay.RowID]string, error) {
+func (s *Store) Redirects(ctx context.Context, rows []event.RowID) (map[event.RowID]string, error) {
 	return s.SQL().Redirects(ctx, rows)
 }

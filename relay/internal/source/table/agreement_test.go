@@ -8,19 +8,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 var (
-	statusColumns = relay.Columns{ID: "id", EventID: "event_id", MessageKey: "k", Payload: "payload", Status: "status",
+	statusColumns = event.Columns{ID: "id", EventID: "event_id", MessageKey: "k", Payload: "payload", Status: "status",
 		RetryCount: "tries", NextRetryAt: "next_at", LastError: "error"}
-	distinctStates = relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}
+	distinctStates = event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}
 )
 
 const statusDDL = `CREATE TABLE box (id {serial}, event_id VARCHAR(64), k VARCHAR(64), payload TEXT, status VARCHAR(16),
 	tries INT NOT NULL DEFAULT 0, next_at {time}, error VARCHAR(200))`
 
-func (d *database) openPlain(table relay.Table) *Store {
+func (d *database) openPlain(table event.Table) *Store {
 	s, err := OpenPlain(d.t.Context(), Drivers.Connect, d.options(table))
 	require.NoError(d.t, err)
 	d.t.Cleanup(func() { _ = s.Close() })
@@ -30,7 +30,7 @@ func (d *database) openPlain(table relay.Table) *Store {
 // storedRow is a row as SQL values, and the state that it is in.
 type storedRow struct {
 	status, tries, next, lastError string
-	want                           relay.State
+	want                           event.State
 }
 
 const (
@@ -39,19 +39,19 @@ const (
 )
 
 // stateMatrix returns each combination of a status, a retry count, a retry time and an error.
-func stateMatrix(states relay.States) (rows []storedRow) {
+func stateMatrix(states event.States) (rows []storedRow) {
 	for _, status := range []string{states.New, "FAILED", states.Sending, states.Sent, states.Dead, "other"} {
 		for _, tries := range []string{"0", "2"} {
 			for _, next := range []string{"NULL", past, future} {
 				for _, lastError := range []string{"NULL", "'timeout'", "'discarded: by hand'", "'Discarded: by hand'"} {
-					row := storedRow{"'" + status + "'", tries, next, lastError, relay.State(status)}
+					row := storedRow{"'" + status + "'", tries, next, lastError, event.State(status)}
 					switch {
 					case status == "other", status == "FAILED" && states.Failed == states.New:
-						row.want = relay.StateUnknown
+						row.want = event.StateUnknown
 					case status == states.Dead && strings.Contains(lastError, "by hand"):
-						row.want = relay.StateDiscarded
+						row.want = event.StateDiscarded
 					case status == states.Failed && status == states.New && next != "NULL" && (tries != "0" || lastError != "NULL"):
-						row.want = relay.StateFailed
+						row.want = event.StateFailed
 					}
 					rows = append(rows, row)
 				}
@@ -64,44 +64,44 @@ func stateMatrix(states relay.States) (rows []storedRow) {
 func TestStates_RelayAndCommandsAgreeOnEveryRow(t *testing.T) {
 	failedIsNew := distinctStates
 	failedIsNew.Failed = failedIsNew.New
-	for name, states := range map[string]relay.States{"distinct": distinctStates, "failed is new": failedIsNew} {
+	for name, states := range map[string]event.States{"distinct": distinctStates, "failed is new": failedIsNew} {
 		t.Run(name, func(t *testing.T) {
 			eachServer(t, servers, func(t *testing.T, d *database) {
 				var values []string
-				var ids []relay.RowID
-				want := map[relay.State][]relay.RowID{}
+				var ids []event.RowID
+				want := map[event.State][]event.RowID{}
 				for i, row := range stateMatrix(states) {
 					values = append(values, fmt.Sprintf("('e%d', 'k%[1]d', '{}', %s, %s, %s, %s)", i, row.status, row.tries, row.next, row.lastError))
-					ids = append(ids, relay.RowID(fmt.Sprint(i+1)))
+					ids = append(ids, event.RowID(fmt.Sprint(i+1)))
 					want[row.want] = append(want[row.want], ids[i])
 				}
 				d.exec(statusDDL, "INSERT INTO box (event_id, k, payload, status, tries, next_at, error) VALUES "+strings.Join(values, ", "))
-				s := d.openPlain(relay.Table{Columns: statusColumns, States: states})
+				s := d.openPlain(event.Table{Columns: statusColumns, States: states})
 
 				for state, rows := range want {
-					listed, err := s.List(t.Context(), relay.Filter{States: []relay.State{state}, Limit: len(ids)})
+					listed, err := s.List(t.Context(), event.Filter{States: []event.State{state}, Limit: len(ids)})
 					require.NoError(t, err)
-					require.ElementsMatch(t, rows, each(listed, func(r relay.EventRow) relay.RowID { return r.Row }), state)
+					require.ElementsMatch(t, rows, each(listed, func(r event.EventRow) event.RowID { return r.Row }), state)
 				}
 				doubts, err := s.Doubts(t.Context(), len(ids))
 				require.NoError(t, err)
-				blocking := map[relay.State][]relay.RowID{}
+				blocking := map[event.State][]event.RowID{}
 				for _, d := range doubts {
 					blocking[d.State] = append(blocking[d.State], d.Row)
 				}
-				require.Equal(t, only(want, relay.StateFailed, relay.StateSending, relay.StateDead), blocking)
+				require.Equal(t, only(want, event.StateFailed, event.StateSending, event.StateDead), blocking)
 
 				still, err := s.StillBlocking(t.Context(), ids)
 				require.NoError(t, err)
-				require.Equal(t, each(doubts, func(d relay.Doubt) relay.RowID { return d.Row }), still)
+				require.Equal(t, each(doubts, func(d event.Doubt) event.RowID { return d.Row }), still)
 
 				rows, err := s.Unsettled(t.Context(), ids)
 				require.NoError(t, err)
-				unsettled := map[relay.State][]relay.RowID{}
+				unsettled := map[event.State][]event.RowID{}
 				for _, r := range rows {
 					unsettled[r.State] = append(unsettled[r.State], r.Row)
 				}
-				require.Equal(t, only(want, relay.StateNew, relay.StateFailed, relay.StateSending, relay.StateDead), unsettled)
+				require.Equal(t, only(want, event.StateNew, event.StateFailed, event.StateSending, event.StateDead), unsettled)
 			})
 		})
 	}
@@ -111,26 +111,26 @@ func TestStates_RelayAndCommandsAgreeOnEveryRow(t *testing.T) {
 func TestStates_MappedTableShowsTheStateOfEveryRow(t *testing.T) {
 	failedIsNew := distinctStates
 	failedIsNew.Failed = failedIsNew.New
-	for name, states := range map[string]relay.States{"distinct": distinctStates, "failed is new": failedIsNew} {
+	for name, states := range map[string]event.States{"distinct": distinctStates, "failed is new": failedIsNew} {
 		t.Run(name, func(t *testing.T) {
 			eachServer(t, servers, func(t *testing.T, d *database) {
 				var values []string
-				want := map[relay.State][]relay.RowID{}
+				want := map[event.State][]event.RowID{}
 				for i, row := range stateMatrix(states) {
 					values = append(values, fmt.Sprintf("('e%d', 'k%[1]d', '{}', %s, %s, %s, %s)", i, row.status, row.tries, row.next, row.lastError))
 					if row.status == "'NEW'" {
-						if row.want = relay.StateNew; states.Failed == states.New && row.tries != "0" {
-							row.want = relay.StateFailed
+						if row.want = event.StateNew; states.Failed == states.New && row.tries != "0" {
+							row.want = event.StateFailed
 						}
 					}
-					want[row.want] = append(want[row.want], relay.RowID(fmt.Sprint(i+1)))
+					want[row.want] = append(want[row.want], event.RowID(fmt.Sprint(i+1)))
 				}
 				d.exec(statusDDL, "INSERT INTO box (event_id, k, payload, status, tries, next_at, error) VALUES "+strings.Join(values, ", "))
-				s := d.open(relay.Table{Columns: statusColumns, States: states})
+				s := d.open(event.Table{Columns: statusColumns, States: states})
 				for state, rows := range want {
-					listed, err := s.List(t.Context(), relay.Filter{States: []relay.State{state}, Limit: len(values)})
+					listed, err := s.List(t.Context(), event.Filter{States: []event.State{state}, Limit: len(values)})
 					require.NoError(t, err)
-					require.ElementsMatch(t, rows, each(listed, func(r relay.EventRow) relay.RowID { return r.Row }), state)
+					require.ElementsMatch(t, rows, each(listed, func(r event.EventRow) event.RowID { return r.Row }), state)
 				}
 			})
 		})
@@ -144,8 +144,8 @@ func each[T, U any](items []T, f func(T) U) (out []U) {
 	return out
 }
 
-func only(rows map[relay.State][]relay.RowID, states ...relay.State) map[relay.State][]relay.RowID {
-	kept := map[relay.State][]relay.RowID{}
+func only(rows map[event.State][]event.RowID, states ...event.State) map[event.State][]event.RowID {
+	kept := map[event.State][]event.RowID{}
 	for _, state := range states {
 		kept[state] = rows[state]
 	}
@@ -153,46 +153,46 @@ func only(rows map[relay.State][]relay.RowID, states ...relay.State) map[relay.S
 }
 
 // eachLayout runs f with the function that opens a table in each layout, on every database.
-func eachLayout(t *testing.T, f func(t *testing.T, d *database, open func(relay.Table) *Store)) {
+func eachLayout(t *testing.T, f func(t *testing.T, d *database, open func(event.Table) *Store)) {
 	t.Run("plain", func(t *testing.T) { eachServer(t, servers, func(t *testing.T, d *database) { f(t, d, d.openPlain) }) })
 	t.Run("mapped", func(t *testing.T) { eachServer(t, servers, func(t *testing.T, d *database) { f(t, d, d.open) }) })
 }
 
 func TestStates_DiscardNoteInAnyCaseReleasesTheKey(t *testing.T) {
-	eachLayout(t, func(t *testing.T, d *database, open func(relay.Table) *Store) {
+	eachLayout(t, func(t *testing.T, d *database, open func(event.Table) *Store) {
 		d.exec(statusDDL, "INSERT INTO box (payload, k, status, error) VALUES ('{}', 'a', 'DEAD', 'Discarded: by hand'), ('{}', 'b', 'DEAD', 'too large')")
-		still, err := open(relay.Table{Columns: statusColumns, States: distinctStates}).StillBlocking(t.Context(), []relay.RowID{"1", "2"})
+		still, err := open(event.Table{Columns: statusColumns, States: distinctStates}).StillBlocking(t.Context(), []event.RowID{"1", "2"})
 		require.NoError(t, err)
-		require.Equal(t, []relay.RowID{"2"}, still)
+		require.Equal(t, []event.RowID{"2"}, still)
 	})
 }
 
 func TestUnsettled_FindsARowWithoutAnEventID(t *testing.T) {
-	eachLayout(t, func(t *testing.T, d *database, open func(relay.Table) *Store) {
+	eachLayout(t, func(t *testing.T, d *database, open func(event.Table) *Store) {
 		d.exec(statusDDL, "INSERT INTO box (payload, status) VALUES ('{}', 'NEW')")
-		rows, err := open(relay.Table{Columns: statusColumns, States: distinctStates}).Unsettled(t.Context(), []relay.RowID{"1"})
+		rows, err := open(event.Table{Columns: statusColumns, States: distinctStates}).Unsettled(t.Context(), []event.RowID{"1"})
 		require.NoError(t, err)
-		require.Equal(t, []relay.UnsettledRow{{Row: "1", State: relay.StateNew}}, rows)
+		require.Equal(t, []event.UnsettledRow{{Row: "1", State: event.StateNew}}, rows)
 	})
 }
 
 func TestOpen_AcceptsNarrowReceiptsAndColumnsInAnotherCase(t *testing.T) {
-	eachLayout(t, func(t *testing.T, d *database, open func(relay.Table) *Store) {
+	eachLayout(t, func(t *testing.T, d *database, open func(event.Table) *Store) {
 		d.exec(strings.Replace(statusDDL, "payload TEXT", d.pick(`"Payload"`, "Payload", "Payload")+d.pick(" XML", " DOUBLE", " TEXT")+", k_offset INT", 1), "INSERT INTO box VALUES (1, 'a', 'k', '5', NULL, 'NEW', 0, NULL, NULL)")
 		columns := statusColumns
 		columns.KafkaOffset = "k_offset"
-		require.Equal(t, []string{"a"}, drain(t, open(relay.Table{Columns: columns, States: distinctStates})))
+		require.Equal(t, []string{"a"}, drain(t, open(event.Table{Columns: columns, States: distinctStates})))
 		require.Equal(t, 1, d.count("box WHERE status = 'SENT' AND k_offset IS NOT NULL"))
 	})
 }
 
 func TestSettle_RetryCountStopsAtItsColumnsLimit(t *testing.T) {
-	eachLayout(t, func(t *testing.T, d *database, open func(relay.Table) *Store) {
+	eachLayout(t, func(t *testing.T, d *database, open func(event.Table) *Store) {
 		limit := d.pick("32767", "127", "127")
 		d.exec(strings.Replace(statusDDL, "tries INT", "tries "+d.pick("SMALLINT", "TINYINT", "TINYINT"), 1),
 			"INSERT INTO box (event_id, payload, status, tries) VALUES ('a', '{}', 'NEW', "+limit+")")
-		s := open(relay.Table{Columns: statusColumns, States: distinctStates})
-		outs := outcomes(relay.StateDead, fetch(t, s, relay.Fetch{Limit: 1}).Events...)
+		s := open(event.Table{Columns: statusColumns, States: distinctStates})
+		outs := outcomes(event.StateDead, fetch(t, s, event.Fetch{Limit: 1}).Events...)
 		outs[0].Attempt = true
 		lost, err := s.Settle(t.Context(), outs)
 		require.NoError(t, err)
@@ -204,7 +204,7 @@ func TestSettle_RetryCountStopsAtItsColumnsLimit(t *testing.T) {
 func TestOpenPlain_NeedsNoSentStatusIfSentRowsAreDeleted(t *testing.T) {
 	eachServer(t, []string{"sqlite"}, func(t *testing.T, d *database) {
 		d.exec(statusDDL, "INSERT INTO box (event_id, payload, status) VALUES ('a', '{}', 'NEW')")
-		s := d.openPlain(relay.Table{Columns: statusColumns, AfterSend: "delete", States: relay.States{New: "NEW", Failed: "FAILED", Dead: "DEAD"}})
+		s := d.openPlain(event.Table{Columns: statusColumns, AfterSend: "delete", States: event.States{New: "NEW", Failed: "FAILED", Dead: "DEAD"}})
 		require.Equal(t, []string{"a"}, drain(t, s))
 		require.Zero(t, d.count("box"))
 	})
@@ -214,14 +214,14 @@ func TestOpenPlain_NeedsNoSentStatusIfSentRowsAreDeleted(t *testing.T) {
 func TestRelease_LeavesNoTimeThatLooksLikeASchedule(t *testing.T) {
 	eachServer(t, servers, func(t *testing.T, d *database) {
 		d.exec(statusDDL, "ALTER TABLE box ADD created {time}", "INSERT INTO box (event_id, k, payload, status, created) VALUES ('e1', 'k', '{}', 'NEW', "+past+")")
-		o := d.options(relay.Table{Columns: statusColumns, States: distinctStates})
-		o.Claim, o.Table.Columns.CreatedAt = relay.ClaimRows, "created"
+		o := d.options(event.Table{Columns: statusColumns, States: distinctStates})
+		o.Claim, o.Table.Columns.CreatedAt = event.ClaimRows, "created"
 		s, err := OpenPlain(t.Context(), Drivers.Connect, o)
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = s.Close() })
-		e := fetch(t, s, relay.Fetch{Limit: 1}).Events[0]
+		e := fetch(t, s, event.Fetch{Limit: 1}).Events[0]
 		require.Equal(t, 1, d.count("box WHERE next_at > created"))
-		lost, err := s.Settle(t.Context(), []relay.Outcome{{Row: e.Row, EventID: e.ID, From: e.State, Claim: e.Claim, State: relay.StateNew}})
+		lost, err := s.Settle(t.Context(), []event.Outcome{{Row: e.Row, EventID: e.ID, From: e.State, Claim: e.Claim, State: event.StateNew}})
 		require.NoError(t, err)
 		require.Empty(t, lost)
 		require.Equal(t, 1, d.count("box WHERE status = 'NEW' AND next_at IS NULL"))
@@ -233,7 +233,7 @@ func TestMapped_DistantFailedRowHoldsItsKeyAndAScheduledOneDoesNot(t *testing.T)
 		rows := []string{"'a1', 'a', 'FAILED', " + future, "'b1', 'b', 'NEW', " + future, "'a2', 'a', 'NEW', NULL", "'b2', 'b', 'NEW', NULL", "'c1', 'c', 'NEW', " + past}
 		d.exec(statusDDL, "ALTER TABLE box ADD created {time}",
 			"INSERT INTO box (event_id, k, status, next_at) VALUES ("+strings.Join(rows, "), (")+")", "UPDATE box SET payload = '{}', created = "+past)
-		table := relay.Table{Columns: statusColumns, States: distinctStates}
+		table := event.Table{Columns: statusColumns, States: distinctStates}
 		table.Columns.CreatedAt = "created"
 		s := d.open(table)
 		if index := s.SQL().ScheduleIndex; d.Engine != outbox.SQLite {

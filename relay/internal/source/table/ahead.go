@@ -6,8 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/keyhold"
 )
@@ -32,14 +31,14 @@ type Lookahead struct {
 }
 
 // HeldKeys tells the relay which keys wait behind an event that is dated ahead. It is not for use by applications.
-func (s *Store) HeldKeys() markerr.HeldKeys { return &s.lookahead.Holds }
+func (s *Store) HeldKeys() event.HeldKeys { return &s.lookahead.Holds }
 
 // refreshLookahead costs nothing on a table where no key waits and reads are quick.
 func (s *Store) refreshLookahead(ctx context.Context) error {
 	l, now := &s.lookahead, time.Now()
 	if now.After(l.recheckAt) {
 		l.recheckAt = now.Add(time.Second)
-		err := l.Recheck(s.rowsPerStatement(), func(rows []relay.RowID) (map[relay.RowID]bool, error) { return s.SQL().StillNotDue(ctx, rows) })
+		err := l.Recheck(s.rowsPerStatement(), func(rows []event.RowID) (map[event.RowID]bool, error) { return s.SQL().StillNotDue(ctx, rows) })
 		if err != nil {
 			return fmt.Errorf("check the events that are not due: %w", err)
 		}

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/diagnosis"
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -22,8 +21,8 @@ import (
 // unchanged after the scan can no longer be canceled, and no lock needs to outlast this check.
 //
 // It also leaves NotBefore only on scheduled events, and returns it apart for those with a short delay.
-func (s *Store) withoutCanceled(ctx context.Context, evs []*relay.Event) (_ []*relay.Event, short map[relay.RowID]time.Time) {
-	var delayed []*relay.Event
+func (s *Store) withoutCanceled(ctx context.Context, evs []*event.Event) (_ []*event.Event, short map[event.RowID]time.Time) {
+	var delayed []*event.Event
 	for _, e := range evs {
 		if !e.NotBefore.IsZero() && e.Claim == "" { // A claim has locked the row already.
 			delayed = append(delayed, e)
@@ -32,7 +31,7 @@ func (s *Store) withoutCanceled(ctx context.Context, evs []*relay.Event) (_ []*r
 	if len(delayed) == 0 {
 		return evs, nil
 	}
-	var due map[relay.RowID]schedule.Kind
+	var due map[event.RowID]schedule.Kind
 	var err error
 	if s.SingleWriter() { // Without row locks, an empty write waits for the one transaction that could be deleting a row.
 		_, err = s.db.Write(ctx)
@@ -41,7 +40,7 @@ func (s *Store) withoutCanceled(ctx context.Context, evs []*relay.Event) (_ []*r
 		due, err = s.layout.stillDue(ctx, delayed, s.shareLock)
 	}
 	// An error holds the rows back too, since the scan has moved past the whole batch. The relay logs it if it lasts.
-	held, short := map[relay.RowID]bool{}, map[relay.RowID]time.Time{}
+	held, short := map[event.RowID]bool{}, map[event.RowID]time.Time{}
 	for _, e := range delayed {
 		kind, found := due[e.Row]
 		if held[e.Row] = !found; kind == schedule.Short {
@@ -51,13 +50,13 @@ func (s *Store) withoutCanceled(ctx context.Context, evs []*relay.Event) (_ []*r
 			e.NotBefore = time.Time{}
 		}
 	}
-	return s.held.Skip(evs, held, cmp.Or(err, markerr.ErrLocked)), short
+	return s.held.Skip(evs, held, cmp.Or(err, event.ErrLocked)), short
 }
 
 // chooseShareLock does without the lock if the user may not take it, since earlier releases did not need the privilege.
 func (s *Store) chooseShareLock(ctx context.Context) {
 	lock := s.sql.ShareLock()
-	if lock == "" || s.options.ReadOnly || s.options.Claim == relay.ClaimRows || s.m.Columns.NextRetryAt == "" {
+	if lock == "" || s.options.ReadOnly || s.options.Claim == event.ClaimRows || s.m.Columns.NextRetryAt == "" {
 		return
 	}
 	if _, _, err := s.scalar(ctx, "EXPLAIN SELECT 1 FROM "+s.Table+" WHERE FALSE"+lock); !s.db.Denied(err) {
@@ -71,11 +70,11 @@ func (s *Store) chooseShareLock(ctx context.Context) {
 }
 
 // stillDue compares event ids and times, because a service may have written another event in place of the one it canceled.
-func (p *plain) stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]schedule.Kind, error) {
-	a, due := p.store.SQL(), make(map[relay.RowID]schedule.Kind, len(evs))
+func (p *plain) stillDue(ctx context.Context, evs []*event.Event, lock string) (map[event.RowID]schedule.Kind, error) {
+	a, due := p.store.SQL(), make(map[event.RowID]schedule.Kind, len(evs))
 	kind := fmt.Sprintf("CASE WHEN %s THEN %d WHEN %s THEN %d ELSE %d END", a.Is.Short, schedule.Short, a.Is.Scheduled, schedule.Scheduled, schedule.Ordinary)
 	for part := range slices.Chunk(evs, idsPerStatement) {
-		ids, read := make([]string, len(part)), make(map[relay.RowID]*relay.Event, len(part))
+		ids, read := make([]string, len(part)), make(map[event.RowID]*event.Event, len(part))
 		for i, e := range part {
 			ids[i], read[e.Row] = string(e.Row), e
 		}
@@ -86,7 +85,7 @@ func (p *plain) stillDue(ctx context.Context, evs []*relay.Event, lock string) (
 			return nil, err
 		}
 		for _, r := range rows {
-			now := relay.Event{Row: relay.RowID(r[0].String), ID: r[1].String}
+			now := event.Event{Row: event.RowID(r[0].String), ID: r[1].String}
 			if a.Decode != nil {
 				a.Decode(&now)
 			}
@@ -100,18 +99,18 @@ func (p *plain) stillDue(ctx context.Context, evs []*relay.Event, lock string) (
 
 // stillDue reads the rows again after the lock, which cannot be taken through the join with the companion. It calls no
 // event scheduled, because a pass has already put them in order.
-func (s *mapped) stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]schedule.Kind, error) {
-	ids := make([]relay.RowID, len(evs))
+func (s *mapped) stillDue(ctx context.Context, evs []*event.Event, lock string) (map[event.RowID]schedule.Kind, error) {
+	ids := make([]event.RowID, len(evs))
 	for i, e := range evs {
 		ids[i] = e.Row
 	}
 	// The condition reads a column outside the id's index, so that MySQL locks the row and not only the index entry.
 	ids, err := s.filter(ctx, ids, s.col(s.m.Columns.NextRetryAt)+" IS NOT NULL", lock)
-	var rows map[relay.RowID]*row
+	var rows map[event.RowID]*row
 	if err == nil {
 		rows, err = s.lookup(ctx, ids, mapping.EventID)
 	}
-	due := make(map[relay.RowID]schedule.Kind, len(rows))
+	due := make(map[event.RowID]schedule.Kind, len(rows))
 	for _, e := range evs {
 		if r := rows[e.Row]; r != nil && r.sendable() && r.ID == e.ID && r.delayed.Equal(e.NotBefore) {
 			due[e.Row] = schedule.Ordinary

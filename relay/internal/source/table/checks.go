@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -96,7 +96,7 @@ func (s *Store) checkMapped(c *checks) {
 }
 
 func (s *Store) usage(reason, fix string) error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + s.Table, Reason: reason, Fix: fix}
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + s.Table, Reason: reason, Fix: fix}
 }
 
 func (s *Store) warn(format string, args ...any) {
@@ -104,7 +104,7 @@ func (s *Store) warn(format string, args ...any) {
 }
 
 func (s *Store) checkClaim(context.Context) error {
-	if s.options.Claim == relay.ClaimRows {
+	if s.options.Claim == event.ClaimRows {
 		return s.usage("cannot be used with relay.claim: rows, which needs an integer id and plain status and retry columns", "set relay.claim to lanes or single")
 	}
 	return nil
@@ -189,17 +189,17 @@ func (s *Store) checkValues(ctx context.Context) error {
 	var problems []error
 	if status := s.m.Columns.Status; status != "" {
 		// Presets name values that this table may never need.
-		if relay.AsSetup(s.checkValue(ctx, "", status, mapping.Single(s.states.Sending))) != nil {
+		if event.AsSetup(s.checkValue(ctx, "", status, mapping.Single(s.states.Sending))) != nil {
 			s.states.Sending = ""
 		}
-		if s.deletes() && relay.AsSetup(s.checkValue(ctx, "", status, mapping.Single(s.states.Sent))) != nil {
+		if s.deletes() && event.AsSetup(s.checkValue(ctx, "", status, mapping.Single(s.states.Sent))) != nil {
 			s.states.Sent = ""
 		}
 		if len(s.m.Pending) == 0 || len(s.ownValues(s.states.Sent)) == 0 && !s.deletes() {
 			problems = append(problems, s.usage("needs different status values for new and sent rows", "set outbox.states.new and outbox.states.sent"))
 		}
 		problems = append(problems, s.checkValue(ctx, "states.new", status, s.m.Pending))
-		for _, name := range []relay.State{relay.StateSent, relay.StateFailed, relay.StateDead} {
+		for _, name := range []event.State{event.StateSent, event.StateFailed, event.StateDead} {
 			problems = append(problems, s.checkValue(ctx, "states."+strings.ToLower(string(name)), status, mapping.Single(state.Word(s.states, name))))
 		}
 	}
@@ -270,7 +270,7 @@ func (s *Store) checkReadable(ctx context.Context, columns []string) error {
 }
 
 func (s *Store) checkWrite(ctx context.Context) error {
-	sets := s.retryValues(relay.StateFailed)
+	sets := s.retryValues(event.StateFailed)
 	if !s.deletes() {
 		maps.Copy(sets, s.sentValues(nil))
 	}
@@ -299,7 +299,7 @@ func (s *Store) checkPrivilege(ctx context.Context, privilege, table string, sta
 	}
 	for _, statement := range statements {
 		if _, _, err := s.scalar(ctx, "EXPLAIN "+statement+" WHERE FALSE"); s.db.Denied(err) {
-			return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + table, Err: err,
+			return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + table, Err: err,
 				Reason: fmt.Sprintf("user %s needs %s on it", s.User, privilege), Fix: fmt.Sprintf("GRANT %s ON %s TO %s", privilege, table, s.User)}
 		} else if secured, ok := s.db.(db.RowSecurity); err != nil && (!ok || table != s.Table || !secured.PolicyFailed(err)) {
 			return fmt.Errorf("check access to table %s: %w", table, err)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -84,7 +84,7 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 	case preflight.Reporting(ctx):
 		if s.sql.Traits().HidesTables && s.beyondBasic() {
 			// Whether or not it exists, a relay could not read it.
-			if denied := relay.AsSetup(s.checkPrivilege(ctx, companionPrivileges, s.companion, "SELECT * FROM "+s.companion)); denied != nil {
+			if denied := event.AsSetup(s.checkPrivilege(ctx, companionPrivileges, s.companion, "SELECT * FROM "+s.companion)); denied != nil {
 				denied.Fix = "unless it exists, " + createCompanion + denied.Fix
 				return denied
 			}
@@ -97,7 +97,7 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 			return err
 		}
 		if !s.hasCompanion {
-			return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + s.companion, Err: failure,
+			return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + s.companion, Err: failure,
 				Reason: fmt.Sprintf("is needed for retries, but is missing or not accessible, and cannot be created: %v", failure),
 				Fix:    createCompanion + fmt.Sprintf("GRANT %s ON %s TO %s", companionPrivileges, s.companion, s.User)}
 		}
@@ -111,11 +111,11 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 }
 
 // adviseCompanion completes the advice for a table that cannot be inspected, if its mapping alone calls for a companion.
-func adviseCompanion(err error, o relay.StoreOptions) {
+func adviseCompanion(err error, o event.StoreOptions) {
 	c := &o.Table.Columns
 	wanted := c.Status == "" || c.RetryCount == "" || c.NextRetryAt == "" || mapping.Extended(o.Table) && !mapping.Listed(o.Table)
 	if hidden, ok := errors.AsType[*db.HiddenError](err); ok && wanted && !o.ReadOnly {
-		relay.AsSetup(err).Fix += "\nunless the companion table exists, " + createCompanion +
+		event.AsSetup(err).Fix += "\nunless the companion table exists, " + createCompanion +
 			hidden.Grant(companionPrivileges, CompanionName(hidden.Engine, o.Table.Name))
 	}
 }
@@ -146,7 +146,7 @@ func (s *Store) joined(hint string) string {
 // retry is the new content of a companion row.
 type retry struct {
 	row       *row
-	state     relay.State // StateFailed, StateDead, StateDiscarded or stateRedirected
+	state     event.State // StateFailed, StateDead, StateDiscarded or stateRedirected
 	attempts  int
 	after     time.Duration // StateFailed: until the next attempt
 	lastError string
@@ -158,7 +158,7 @@ func (s *Store) saveRetries(retries []retry) string {
 	now := strings.Replace(s.sql.Now(), "SELECT ", "", 1) // thousands of subqueries are slow to plan
 	values := db.Join(retries, ", ", func(r retry) string {
 		due, replay := "NULL", 0
-		if r.state == relay.StateFailed {
+		if r.state == event.StateFailed {
 			due = fmt.Sprintf("%s + %d", now, r.after.Microseconds())
 		}
 		if r.replay {
@@ -172,10 +172,10 @@ func (s *Store) saveRetries(retries []retry) string {
 	return fmt.Sprintf("INSERT INTO %s (row_id, %s) VALUES %s %s", s.companion, strings.Join(columns, ", "), values, s.sql.Upsert("row_id", columns...))
 }
 
-func (s *Store) rowLiteral(row relay.RowID) string { return s.sql.Literal(string(row)) }
+func (s *Store) rowLiteral(row event.RowID) string { return s.sql.Literal(string(row)) }
 
 // deleteRetries returns the statement that deletes companion rows. More conditions may be appended.
-func (s *Store) deleteRetries(rows []relay.RowID) string {
+func (s *Store) deleteRetries(rows []event.RowID) string {
 	return "DELETE FROM " + s.companion + " WHERE row_id IN (" + db.Join(rows, ",", s.rowLiteral) + ")"
 }
 
@@ -185,11 +185,11 @@ func (s *mapped) sweep(ctx context.Context) error {
 		return nil
 	}
 	s.nextSweep = time.Now().Add(sweepEvery)
-	var page, stale, sent []relay.RowID
+	var page, stale, sent []event.RowID
 	var began int64
 	err := s.db.Read(ctx, fmt.Sprintf("SELECT row_id, %s FROM %s WHERE row_id > %s AND %s ORDER BY row_id LIMIT %d",
 		s.sql.Now(), s.companion, s.rowLiteral(s.sweptTo), notMarker, idsPerStatement), func(values [][]byte) error {
-		page, began = append(page, relay.RowID(values[0])), integer(values[1])
+		page, began = append(page, event.RowID(values[0])), integer(values[1])
 		return nil
 	})
 	if err != nil {
@@ -208,7 +208,7 @@ func (s *mapped) sweep(ctx context.Context) error {
 	for _, id := range page {
 		if r := current[id]; r == nil || !r.tracked {
 			stale = append(stale, id)
-		} else if r.State == relay.StateSent {
+		} else if r.State == event.StateSent {
 			sent = append(sent, id)
 		}
 	}

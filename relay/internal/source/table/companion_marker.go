@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -60,7 +60,7 @@ func (c *Companion) Mark(ctx context.Context) error {
 }
 
 // SomeRows returns up to limit outbox rows that have a companion row. It prefers those that only an operator releases.
-func (c *Companion) SomeRows(ctx context.Context, limit int) ([]relay.RowID, error) {
+func (c *Companion) SomeRows(ctx context.Context, limit int) ([]event.RowID, error) {
 	return c.s.rowIDs(ctx, fmt.Sprintf("SELECT row_id FROM (SELECT row_id, state FROM %s WHERE %s ORDER BY row_id LIMIT 1000) c "+
 		"ORDER BY CASE state WHEN 'DISCARDED' THEN 0 WHEN 'DEAD' THEN 1 ELSE 2 END, row_id LIMIT %d", c.s.companion, notMarker, limit))
 }

@@ -6,28 +6,28 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // stored is the identity of a companion row.
 type stored struct {
-	row            relay.RowID
+	row            event.RowID
 	tagColumn, tag string
 	discarded      bool
 }
 
 // current is the identity of an outbox row under today's mapping.
 type current struct {
-	row relay.RowID
+	row event.RowID
 	tag string
 }
 
 // heldEvents reads the companion rows whose loss would publish an event that an operator has not released.
 func (s *Store) heldEvents(ctx context.Context, companion string) (held []stored, err error) {
 	err = s.db.Read(ctx, "SELECT row_id, tag_column, tag, state FROM "+companion+" WHERE state <> 'FAILED'", func(v [][]byte) error {
-		held = append(held, stored{relay.RowID(v[0]), string(v[1]), string(v[2]), string(v[3]) == string(relay.StateDiscarded)})
+		held = append(held, stored{event.RowID(v[0]), string(v[1]), string(v[2]), string(v[3]) == string(event.StateDiscarded)})
 		return nil
 	})
 	return held, err
@@ -42,10 +42,10 @@ func (s *Store) as(id []string, tagColumn string) *Store {
 
 // locate finds the outbox rows that companion rows describe if their row ids were built from the columns id.
 func (s *Store) locate(ctx context.Context, id []string, held []stored) (map[stored]current, error) {
-	found, byColumn := map[stored]current{}, map[string]map[relay.RowID]stored{}
+	found, byColumn := map[stored]current{}, map[string]map[event.RowID]stored{}
 	for _, h := range held {
 		if byColumn[h.tagColumn] == nil {
-			byColumn[h.tagColumn] = map[relay.RowID]stored{}
+			byColumn[h.tagColumn] = map[event.RowID]stored{}
 		}
 		byColumn[h.tagColumn][h.row] = h
 	}
@@ -58,8 +58,8 @@ func (s *Store) locate(ctx context.Context, id []string, held []stored) (map[sto
 		for part := range slices.Chunk(slices.Collect(maps.Keys(rows)), former.rowsPerStatement()) {
 			query := fmt.Sprintf("SELECT %s, %s, %s, %s FROM %s t WHERE %s", former.rowID(), former.tag(), s.rowID(), s.tag(), s.Table, former.rowsIn(part))
 			err := s.db.Read(ctx, query, func(v [][]byte) error {
-				if h, ok := rows[relay.RowID(v[0])]; ok && (!comparable || h.tag == string(v[1])) {
-					found[h] = current{relay.RowID(v[2]), string(v[3])}
+				if h, ok := rows[event.RowID(v[0])]; ok && (!comparable || h.tag == string(v[1])) {
+					found[h] = current{event.RowID(v[2]), string(v[3])}
 				}
 				return nil
 			})
@@ -125,7 +125,7 @@ func (s *Store) rematchCompanion(ctx context.Context) error {
 	for h, c := range found {
 		first = append(first, fmt.Sprintf("UPDATE %s SET row_id = %s WHERE row_id = %s AND tag = %s", s.companion, s.rowLiteral(aside+c.row), s.rowLiteral(h.row), s.sql.Literal(h.tag)))
 		moved := fmt.Sprintf("(SELECT count(*) FROM (SELECT 1 FROM %s WHERE row_id = %s LIMIT 1) o) > 0", s.companion, s.rowLiteral(aside+c.row))
-		second = append(second, s.deleteRetries([]relay.RowID{c.row})+" AND "+moved, fmt.Sprintf("UPDATE %s SET row_id = %s, tag_column = %s, tag = %s WHERE row_id = %s",
+		second = append(second, s.deleteRetries([]event.RowID{c.row})+" AND "+moved, fmt.Sprintf("UPDATE %s SET row_id = %s, tag_column = %s, tag = %s WHERE row_id = %s",
 			s.companion, s.rowLiteral(c.row), s.sql.Literal(s.tagColumn), s.sql.Literal(c.tag), s.rowLiteral(aside+c.row)))
 	}
 	if _, err := s.db.Write(ctx, append(first, second...)...); err != nil {
@@ -147,10 +147,10 @@ func (s *Store) checkLost(ctx context.Context, missing []stored) error {
 			return err
 		}
 		if len(rows) > 0 {
-			return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + s.Table,
+			return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + s.Table,
 				Reason: fmt.Sprintf("the discarded row %q has no such id any more, and may now be one of the rows %q", h.row, rows),
 				Fix: fmt.Sprintf("to keep it discarded: UPDATE %s SET row_id = %s WHERE row_id = %s\nto publish it: %s", s.companion,
-					s.rowLiteral(rows[0]), s.rowLiteral(h.row), s.deleteRetries([]relay.RowID{h.row}))}
+					s.rowLiteral(rows[0]), s.rowLiteral(h.row), s.deleteRetries([]event.RowID{h.row}))}
 		}
 	}
 	return nil

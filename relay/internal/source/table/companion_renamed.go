@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
@@ -80,7 +80,7 @@ func (s *Store) takeOverCompanion(ctx context.Context) error {
 		rows := " FROM " + s.former + " WHERE row_id IN (" + db.Join(part, ",", s.rowLiteral) + ")"
 		_, err := s.db.Write(ctx, "DELETE FROM "+s.companion+" WHERE row_id IN (SELECT row_id"+rows+")", "INSERT INTO "+s.companion+" SELECT *"+rows, "DELETE"+rows)
 		if err != nil {
-			return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + s.former, Err: err,
+			return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + s.former, Err: err,
 				Reason: fmt.Sprintf("holds dead or discarded events of table %s, which cannot be moved to %s: %v", s.Table, s.companion, err),
 				Fix:    fmt.Sprintf("GRANT SELECT, DELETE ON %s TO %s\nthen start again", s.former, s.User)}
 		}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -42,7 +42,7 @@ func TestStore_Conforms(t *testing.T) {
 				}
 				t.Parallel()
 				relaytest.RunStore(t, relaytest.Harness{
-					Claims:  tier.Pick([]relay.ClaimMode{relay.ClaimLanes}, []relay.ClaimMode{relay.ClaimLanes, relay.ClaimSingle}),
+					Claims:  tier.Pick([]event.ClaimMode{event.ClaimLanes}, []event.ClaimMode{event.ClaimLanes, event.ClaimSingle}),
 					Traits:  relaytest.Traits{OneWriter: server == "sqlite", NullPayload: true, LastErrorMax: maxErrorChars},
 					Variant: !tier.IsFull() || server == "sqlite" && tier.Race(), // The detector makes large cases time out.
 					Table: func(t *testing.T) relaytest.Table {
@@ -67,13 +67,13 @@ func newSuiteTable(d *database, id, status string) suiteTable {
 		event_type TEXT, topic TEXT, message_key TEXT, payload {bytes}, headers TEXT, status VARCHAR(20) DEFAULT 'NEW',
 		created_at {time} DEFAULT {now}, updated_at {time} DEFAULT {now}, sent_at {time}, k_topic TEXT, k_partition INT, k_offset BIGINT,
 		UNIQUE (event_id, aggregate_type))` + d.pick("", " CHARACTER SET utf8mb4", ""))
-	return suiteTable{d, d.open(relay.Table{OrderBy: "seq", States: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT"}, Columns: relay.Columns{
+	return suiteTable{d, d.open(event.Table{OrderBy: "seq", States: event.States{New: "NEW", Sending: "SENDING", Sent: "SENT"}, Columns: event.Columns{
 		ID: id, EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id", EventType: "event_type", Topic: "topic",
 		MessageKey: "message_key", Payload: "payload", Headers: "headers", Status: status, CreatedAt: "created_at", UpdatedAt: "updated_at",
 		SentAt: "sent_at", KafkaTopic: "k_topic", KafkaPartition: "k_partition", KafkaOffset: "k_offset"}})}
 }
 
-func (b suiteTable) Open(_ context.Context, o relay.StoreOptions) (relaytest.Store, error) {
+func (b suiteTable) Open(_ context.Context, o event.StoreOptions) (relaytest.Store, error) {
 	afterSend := o.Table.AfterSend
 	o.URL, o.Table = b.url, b.s.options.Table
 	o.Table.AfterSend = afterSend
@@ -131,11 +131,11 @@ func (b suiteTable) read(t *testing.T, eventID string) (out relaytest.Row, r *ro
 		out = relaytest.Row{ID: r.Row, State: r.State, RetryCount: r.RetryCount, Payload: r.Payload, LastError: string(v[2]),
 			DueIn: time.Duration(integer(v[0])) * time.Microsecond, HasDue: v[0] != nil,
 			SentAgo: time.Duration(integer(v[1])) * time.Microsecond, HasSent: v[1] != nil}
-		if r.State == relay.StateDiscarded {
-			out.State = relay.StateDead
+		if r.State == event.StateDiscarded {
+			out.State = event.StateDead
 		}
 		if v[5] != nil {
-			out.Receipt = &relay.Receipt{Topic: string(v[3]), Partition: int32(integer(v[4])), Offset: integer(v[5])}
+			out.Receipt = &event.Receipt{Topic: string(v[3]), Partition: int32(integer(v[4])), Offset: integer(v[5])}
 		}
 		return nil
 	}))
@@ -151,14 +151,14 @@ func (b suiteTable) Edit(t *testing.T, eventID string, e relaytest.Edit) {
 	was, r := b.read(t, eventID)
 	next := retry{row: r, state: *cmp.Or(e.State, &r.State), attempts: *cmp.Or(e.RetryCount, &r.RetryCount),
 		after: *cmp.Or(e.DueIn, &was.DueIn), lastError: *cmp.Or(e.LastError, &was.LastError)}
-	if next.state == relay.StateDead && strings.HasPrefix(next.lastError, "discarded") {
-		next.state = relay.StateDiscarded
+	if next.state == event.StateDead && strings.HasPrefix(next.lastError, "discarded") {
+		next.state = event.StateDiscarded
 	}
-	status, sentAt, companion := next.state, "NULL", s.deleteRetries([]relay.RowID{r.Row})
+	status, sentAt, companion := next.state, "NULL", s.deleteRetries([]event.RowID{r.Row})
 	switch next.state {
-	case relay.StateFailed, relay.StateDead, relay.StateDiscarded:
-		status, companion = relay.StateNew, s.saveRetries([]retry{next})
-	case relay.StateSent:
+	case event.StateFailed, event.StateDead, event.StateDiscarded:
+		status, companion = event.StateNew, s.saveRetries([]retry{next})
+	case event.StateSent:
 		sentAt = "{now}"
 	}
 	claimed := s.timeValue("updated_at", fmt.Sprintf("%s - (%d)", s.sql.Now(), cmp.Or(e.ClaimAge, new(time.Duration)).Microseconds()))

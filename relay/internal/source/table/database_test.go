@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -88,9 +88,9 @@ func (d *database) count(from string) (n int) {
 	return n
 }
 
-func (d *database) options(table relay.Table) relay.StoreOptions {
+func (d *database) options(table event.Table) event.StoreOptions {
 	table.Name = "box"
-	return relay.StoreOptions{URL: d.url, Name: "test", Table: table}
+	return event.StoreOptions{URL: d.url, Name: "test", Table: table}
 }
 
 // Drivers is set by the external test package, because the drivers import this one.
@@ -99,7 +99,7 @@ var Drivers struct {
 	Postgres, MySQL func(context.Context, string) (*sql.DB, error)
 }
 
-func (d *database) tryOpen(o relay.StoreOptions) (*Store, error) {
+func (d *database) tryOpen(o event.StoreOptions) (*Store, error) {
 	s, err := OpenMapped(d.t.Context(), Drivers.Connect, o)
 	if err == nil {
 		s.layout.(*mapped).maxPause = 0 // it would make Fetched.More depend on the speed of the machine
@@ -108,7 +108,7 @@ func (d *database) tryOpen(o relay.StoreOptions) (*Store, error) {
 	return s, err
 }
 
-func (d *database) open(table relay.Table) *Store {
+func (d *database) open(table event.Table) *Store {
 	d.t.Helper()
 	s, err := d.tryOpen(d.options(table))
 	require.NoError(d.t, err)

@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/internal/diagnosis"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
 
 // Connect returns a driver for the table that the options name. It reads the catalog, and checks nothing else.
-type Connect func(context.Context, relay.StoreOptions) (Driver, error)
+type Connect func(context.Context, event.StoreOptions) (Driver, error)
 
 // Driver is what a database package provides. A new database needs:
 //
@@ -40,7 +40,7 @@ type Driver interface {
 // row's state is in the row. The driver appends to Notices and Warnings, or to Diagnoses if doctor is to fail.
 type Layout struct {
 	state.Table
-	Options           relay.StoreOptions
+	Options           event.StoreOptions
 	Notices, Warnings []string
 	Diagnoses         diagnosis.List
 	// Lanes are set before Scanner.Own returns to the relay.
@@ -67,25 +67,25 @@ type Plan struct {
 	// Lookup, if set, replaces Admin.Query for lookups. It must fail on a server that may lack the latest marks.
 	Lookup db.Query
 	// Counts, if set, replaces Admin.Counts.
-	Counts func(ctx context.Context, a *sqlstore.Admin, bound int) (relay.Counts, error)
+	Counts func(ctx context.Context, a *sqlstore.Admin, bound int) (event.Counts, error)
 	// SweepFound, if set, counts the rows that only a slow sweep has found.
 	SweepFound func() int64
 }
 
-// Scanner finds the events that are due. Its methods are those of relay.LaneStore. Fetch is called only while the relay
+// Scanner finds the events that are due. Its methods are those of event.LaneStore. Fetch is called only while the relay
 // has a lane, and with a limit of at least 1. Rescan makes the next Fetch start at the oldest pending row.
 //
 // Fetch sets NotBefore for every unclaimed event that meets state.Conditions.Delayed. The store clears it unless the event is scheduled.
 type Scanner interface {
-	Fetch(context.Context, relay.Fetch) (relay.Fetched, error)
-	Own(context.Context, []relay.OwnLane) error
+	Fetch(context.Context, event.Fetch) (event.Fetched, error)
+	Own(context.Context, []event.OwnLane) error
 	Rescan(context.Context) error
 	Low() string
 }
 
-// Marker writes outcomes, as relay.Store.Settle specifies.
+// Marker writes outcomes, as event.Store.Settle specifies.
 type Marker interface {
-	Settle(context.Context, []relay.Outcome) (lost []relay.RowID, err error)
+	Settle(context.Context, []event.Outcome) (lost []event.RowID, err error)
 }
 
 // Search says where blocking rows are found without reading the sent ones.

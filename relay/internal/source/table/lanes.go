@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -16,9 +16,9 @@ type Lanes struct {
 	own   atomic.Pointer[[]int32]
 }
 
-func newLanes(o relay.StoreOptions) *Lanes {
+func newLanes(o event.StoreOptions) *Lanes {
 	l := &Lanes{}
-	if l.own.Store(new([]int32)); o.Claim == relay.ClaimLanes {
+	if l.own.Store(new([]int32)); o.Claim == event.ClaimLanes {
 		l.count = o.Lanes
 	}
 	return l
@@ -28,7 +28,7 @@ func (l *Lanes) none() bool { return l.count > 0 && len(*l.own.Load()) == 0 }
 
 func (l *Lanes) all() bool { return len(*l.own.Load()) == int(l.count) }
 
-// Filter returns a condition that starts with AND, given the SQL for a row's relay.LaneOf. It is empty if the relay owns
+// Filter returns a condition that starts with AND, given the SQL for a row's event.LaneOf. It is empty if the relay owns
 // every row.
 func (l *Lanes) Filter(laneOf string) string {
 	if l.all() {
@@ -37,18 +37,18 @@ func (l *Lanes) Filter(laneOf string) string {
 	return " AND " + laneOf + " IN (" + db.Join(*l.own.Load(), ", ", func(lane int32) string { return strconv.Itoa(int(lane)) }) + ")"
 }
 
-func (l *Lanes) owns(id relay.RowID, key *string) bool {
+func (l *Lanes) owns(id event.RowID, key *string) bool {
 	if l.all() {
 		return true
 	}
 	if key == nil {
 		key = new(string(id))
 	}
-	return slices.Contains(*l.own.Load(), relay.LaneOf(*key, l.count))
+	return slices.Contains(*l.own.Load(), event.LaneOf(*key, l.count))
 }
 
-// Own implements relay.LaneStore.
-func (s *Store) Own(ctx context.Context, lanes []relay.OwnLane) error {
+// Own implements event.LaneStore.
+func (s *Store) Own(ctx context.Context, lanes []event.OwnLane) error {
 	numbers, err := s.options.OwnedLanes(lanes)
 	if err == nil {
 		err = s.plan.Scanner.Own(ctx, lanes)
@@ -60,5 +60,5 @@ func (s *Store) Own(ctx context.Context, lanes []relay.OwnLane) error {
 	return err
 }
 
-// Low implements relay.LaneStore.
+// Low implements event.LaneStore.
 func (s *Store) Low() string { return s.plan.Scanner.Low() }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -28,7 +28,7 @@ func (s *Store) needsMapping(ctx context.Context) (bool, error) {
 	if err != nil || seen.list && !seen.text {
 		return true, err
 	}
-	if s.textOnly(seen) || s.options.Claim == relay.ClaimRows {
+	if s.textOnly(seen) || s.options.Claim == event.ClaimRows {
 		return false, nil
 	}
 	// Serve both readings, unless that might cost a partial index for a value that no row has.
@@ -138,7 +138,7 @@ func (s *Store) statusReadings(ctx context.Context) (readings, error) {
 		return readings{list: true}, nil
 	}
 	isNull := len(s.m.Pending) == 1
-	if isNull && !s.column(c.Status).Nullable || relay.AsSetup(s.checkValue(ctx, "", c.Status, s.m.Pending)) != nil {
+	if isNull && !s.column(c.Status).Nullable || event.AsSetup(s.checkValue(ctx, "", c.Status, s.m.Pending)) != nil {
 		return readings{text: true, cannotList: true}, nil
 	}
 	// Only the plain layout, which reads the text, records a discard in the table.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
@@ -21,7 +21,7 @@ type mapped struct {
 	unknown unknownCount
 
 	mu     sync.Mutex
-	failed []relay.RowID // since the last Fetch
+	failed []event.RowID // since the last Fetch
 
 	// Only Fetch, Own and Rescan use these, and never at the same time.
 	pass      pass
@@ -29,10 +29,10 @@ type mapped struct {
 	passRows  int
 	rowBytes  int64 // the average size in the last load
 	nextSweep time.Time
-	sweptTo   relay.RowID
+	sweptTo   event.RowID
 }
 
-func (s *mapped) Own(ctx context.Context, _ []relay.OwnLane) error { return s.Rescan(ctx) }
+func (s *mapped) Own(ctx context.Context, _ []event.OwnLane) error { return s.Rescan(ctx) }
 
 func (s *mapped) Rescan(context.Context) error {
 	s.pass = pass{}
@@ -44,7 +44,7 @@ func (s *mapped) Low() string { return "" }
 
 // blockers lists only rows without a key if row ids are opaque: the relay could not tell which rows of a key are older,
 // and would block those too. Fetch reports the others when it reaches them.
-func (s *mapped) blockers(ctx context.Context, limit int) (doubts []relay.Doubt, err error) {
+func (s *mapped) blockers(ctx context.Context, limit int) (doubts []event.Doubt, err error) {
 	states := "'FAILED', 'SENDING', 'DEAD'"
 	if s.opaqueRows() {
 		if states = "'SENDING'"; len(s.ownValues(s.states.Sending)) == 0 {
@@ -65,7 +65,7 @@ func (s *mapped) blockers(ctx context.Context, limit int) (doubts []relay.Doubt,
 			case len(doubts) >= limit:
 				return doubts, nil
 			case r == nil || !state.Blocks(r.State, s.skipsDead()) || !s.lanes.owns(id, r.Key):
-			case r.Key == nil && r.State == relay.StateSending, r.Key != nil && !s.opaqueRows():
+			case r.Key == nil && r.State == event.StateSending, r.Key != nil && !s.opaqueRows():
 				doubts = append(doubts, blocker(&r.Event, r.dueIn))
 			}
 		}
@@ -73,13 +73,13 @@ func (s *mapped) blockers(ctx context.Context, limit int) (doubts []relay.Doubt,
 	return doubts, nil
 }
 
-func (s *mapped) find(ctx context.Context, ids []relay.RowID, withEventIDs bool) (map[relay.RowID]*relay.Event, error) {
+func (s *mapped) find(ctx context.Context, ids []event.RowID, withEventIDs bool) (map[event.RowID]*event.Event, error) {
 	var fields []mapping.Field
 	if withEventIDs {
 		fields = []mapping.Field{mapping.EventID}
 	}
 	rows, err := s.lookup(ctx, ids, fields...)
-	found := make(map[relay.RowID]*relay.Event, len(rows))
+	found := make(map[event.RowID]*event.Event, len(rows))
 	for id, r := range rows {
 		found[id] = &r.Event
 	}
@@ -95,7 +95,7 @@ func (s *mapped) describe(a *sqlstore.Admin) {
 		Due: is.Due, Is: is, Text: s.text, Micros: s.micros, Clock: s.clock, ExtraSet: s.completeDelay,
 	}
 	a.Indexes = sqlstore.Indexes{NewSource: table, RareSource: table, ScheduleIndex: s.scheduleIndex()}
-	a.States, a.Mapped = relay.States{Sent: s.statusValue(s.states.Sent)}, adminTable{s.Store}
+	a.States, a.Mapped = event.States{Sent: s.statusValue(s.states.Sent)}, adminTable{s.Store}
 	// A reused row id matters only if it would repeat an event id.
 	a.ReusesIDs = a.ReusesIDs && s.integerID() && !s.separateEventID()
 }
@@ -103,12 +103,12 @@ func (s *mapped) describe(a *sqlstore.Admin) {
 // unknownCount is the last result of countUnknown.
 type unknownCount struct {
 	sync.Mutex
-	relay.Count
+	event.Count
 	validUntil time.Time
 }
 
 // countUnknown scans the table, so it reuses a result that was slow to get.
-func (s *mapped) countUnknown(ctx context.Context) (_ relay.Count, err error) {
+func (s *mapped) countUnknown(ctx context.Context) (_ event.Count, err error) {
 	const slow, restFactor = 2 * time.Second, 100
 	u := &s.unknown
 	u.Lock()

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -22,10 +22,10 @@ const maxListed = 50_000
 // adminTable implements sqlstore.Layout.
 type adminTable struct{ *Store }
 
-func asRowIDs(ids []string) []relay.RowID {
-	rows := make([]relay.RowID, len(ids))
+func asRowIDs(ids []string) []event.RowID {
+	rows := make([]event.RowID, len(ids))
 	for i, id := range ids {
-		rows[i] = relay.RowID(id)
+		rows[i] = event.RowID(id)
 	}
 	return rows
 }
@@ -61,7 +61,7 @@ func (a adminTable) sortColumns(names []string) (columns []sqlstore.SortColumn) 
 	return columns
 }
 
-func (a adminTable) IDValues(id string) []string { return a.sql.IDValues(a.key(), relay.RowID(id)) }
+func (a adminTable) IDValues(id string) []string { return a.sql.IDValues(a.key(), event.RowID(id)) }
 
 func (a adminTable) RowIn(ids []string) string { return a.rowsIn(asRowIDs(ids)) }
 
@@ -78,27 +78,27 @@ func (a adminTable) withCompanion(expr string) string {
 	return "(SELECT " + expr + " FROM (SELECT 1 AS n) one_row LEFT JOIN " + companion + ")"
 }
 
-func (a adminTable) State(state relay.State) string {
+func (a adminTable) State(state event.State) string {
 	marked := a.unsent()
 	switch state {
-	case relay.StateSent:
+	case event.StateSent:
 		return a.selected() + " AND " + a.sent()
-	case relay.StateUnknown:
+	case event.StateUnknown:
 		if a.m.Marker != mapping.ByStatus {
 			return "FALSE"
 		}
 		return fmt.Sprintf("%s AND (%s OR %s) IS NOT TRUE", a.selected(), a.sent(), marked)
-	case relay.StateAbandoned:
-		return fmt.Sprintf("%s AND coalesce(%s, 0) <= %s", a.State(relay.StateSending), a.withCompanion(a.due()), a.sql.Now())
-	case relay.StateSending:
+	case event.StateAbandoned:
+		return fmt.Sprintf("%s AND coalesce(%s, 0) <= %s", a.State(event.StateSending), a.withCompanion(a.due()), a.sql.Now())
+	case event.StateSending:
 		marked = a.hasStatus(a.states.Sending)
 	}
 	return marked + " AND " + a.withCompanion(a.state()) + " = " + a.sql.Literal(string(state))
 }
 
 func (a adminTable) DeadBefore(cutoff time.Time, rowIsOld string) string {
-	unblocked := a.State(relay.StateDead)
-	if a.options.OnDead != relay.OnDeadSkip {
+	unblocked := a.State(event.StateDead)
+	if a.options.OnDead != event.OnDeadSkip {
 		for i, column := range []string{a.m.Columns.MessageKey, a.m.Columns.AggregateID} {
 			if column != "" {
 				unblocked += " AND " + a.col(column) + " IS NULL"
@@ -107,7 +107,7 @@ func (a adminTable) DeadBefore(cutoff time.Time, rowIsOld string) string {
 			}
 		}
 	}
-	return fmt.Sprintf("(%s OR %s) AND coalesce(%s < %d, %s)", a.State(relay.StateDiscarded), unblocked, a.withCompanion("c.updated_at"), cutoff.UnixMicro(), rowIsOld)
+	return fmt.Sprintf("(%s OR %s) AND coalesce(%s < %d, %s)", a.State(event.StateDiscarded), unblocked, a.withCompanion("c.updated_at"), cutoff.UnixMicro(), rowIsOld)
 }
 
 func (a adminTable) CountKeys(ctx context.Context, from string) (keys map[string]int64, rows int, err error) {
@@ -124,8 +124,8 @@ func (a adminTable) CountKeys(ctx context.Context, from string) (keys map[string
 	return keys, len(ids), err
 }
 
-func (a adminTable) Read(ctx context.Context, where string, payloads bool) (events []relay.EventRow, err error) {
-	err = a.details(ctx, where, allFields, func(_ *row, e relay.EventRow) {
+func (a adminTable) Read(ctx context.Context, where string, payloads bool) (events []event.EventRow, err error) {
+	err = a.details(ctx, where, allFields, func(_ *row, e event.EventRow) {
 		if !payloads { // it was read because other fields may come from it
 			e.Payload = nil
 		}
@@ -135,7 +135,7 @@ func (a adminTable) Read(ctx context.Context, where string, payloads bool) (even
 }
 
 // details reads rows with the columns that only operators need.
-func (a adminTable) details(ctx context.Context, where string, fields []mapping.Field, each func(*row, relay.EventRow)) error {
+func (a adminTable) details(ctx context.Context, where string, fields []mapping.Field, each func(*row, event.EventRow)) error {
 	var extra []string
 	add := func(expr string) int { extra = append(extra, expr); return len(extra) - 1 }
 	c := &a.m.Columns
@@ -151,23 +151,23 @@ func (a adminTable) details(ctx context.Context, where string, fields []mapping.
 			}
 			return time.UnixMicro(integer(v[i])).UTC()
 		}
-		e := relay.EventRow{Event: r.Event, Status: string(v[status]), LastError: cmp.Or(string(v[storedError]), string(v[ownError])),
-			UpdatedAt: at(updated), SentAt: at(sent), Discarded: r.State == relay.StateDiscarded, BlocksKey: r.ahead && r.Key != nil}
+		e := event.EventRow{Event: r.Event, Status: string(v[status]), LastError: cmp.Or(string(v[storedError]), string(v[ownError])),
+			UpdatedAt: at(updated), SentAt: at(sent), Discarded: r.State == event.StateDiscarded, BlocksKey: r.ahead && r.Key != nil}
 		if e.Discarded {
-			if e.State = relay.StateDead; !state.HasDiscardNote(e.LastError) {
+			if e.State = event.StateDead; !state.HasDiscardNote(e.LastError) {
 				e.LastError = string(v[ownError])
 			}
 		}
-		if e.State != relay.StateDead {
+		if e.State != event.StateDead {
 			e.NextRetryAt = at(due)
 		}
 		// The table's own value would show a failed or dead event as pending, unless it has one for that state.
-		own := e.State == relay.StateNew || len(a.ownValues(state.Word(a.states, e.State))) > 0
-		if e.State != relay.StateUnknown && (!own || e.Status == "") {
+		own := e.State == event.StateNew || len(a.ownValues(state.Word(a.states, e.State))) > 0
+		if e.State != event.StateUnknown && (!own || e.Status == "") {
 			e.Status = string(e.State)
 		}
 		if v[offset] != nil {
-			e.Receipt = &relay.Receipt{Topic: string(v[topic]), Partition: int32(integer(v[partition])), Offset: integer(v[offset])}
+			e.Receipt = &event.Receipt{Topic: string(v[topic]), Partition: int32(integer(v[partition])), Offset: integer(v[offset])}
 		}
 		each(r, e)
 		return nil

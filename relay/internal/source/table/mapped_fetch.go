@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -17,15 +17,15 @@ const minLoad = 64
 // batch is one Fetch in progress.
 type batch struct {
 	*mapped
-	request relay.Fetch
-	relay.Fetched
-	busy    map[relay.RowID]bool
+	request event.Fetch
+	event.Fetched
+	busy    map[event.RowID]bool
 	blocked map[uint64]bool
 	bytes   int64
 }
 
-// Fetch implements relay.Store.
-func (s *mapped) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+// Fetch implements event.Store.
+func (s *mapped) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	b := batch{mapped: s, request: f, busy: set(f.Busy), blocked: make(map[uint64]bool, len(f.Blocked))}
 	for _, blocked := range f.Blocked {
 		b.blocked[hashKey(&blocked.Key)] = true
@@ -37,7 +37,7 @@ func (s *mapped) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error
 	}
 	if err != nil {
 		s.pass = pass{} // it has moved past rows that are not returned
-		return relay.Fetched{}, fmt.Errorf("fetch: %w", err)
+		return event.Fetched{}, fmt.Errorf("fetch: %w", err)
 	}
 	return b.Fetched, nil
 }
@@ -101,7 +101,7 @@ func (b *batch) addLarge(ctx context.Context) error {
 	if b.pass.large = nil; e == nil || b.request.HeadsOnly || !b.needsLoad(e) {
 		return nil
 	}
-	rows, err := b.load(ctx, []relay.RowID{e.row})
+	rows, err := b.load(ctx, []event.RowID{e.row})
 	if err == nil {
 		e.visit = b.visit(e, rows[0])
 	}
@@ -110,18 +110,18 @@ func (b *batch) addLarge(ctx context.Context) error {
 
 // addHeads adds the due rows that block a key.
 func (b *batch) addHeads(ctx context.Context) error {
-	var heads []relay.RowID
+	var heads []event.RowID
 	for _, blocked := range b.request.Blocked {
 		if !b.busy[blocked.Head] {
 			heads = append(heads, blocked.Head)
 		}
 	}
-	due := func(r *row) bool { return r != nil && r.State != relay.StateNew && r.sendable() }
+	due := func(r *row) bool { return r != nil && r.State != event.StateNew && r.sendable() }
 	states, err := b.lookup(ctx, heads)
 	if err != nil {
 		return err
 	}
-	heads = slices.DeleteFunc(heads, func(id relay.RowID) bool { return !due(states[id]) })
+	heads = slices.DeleteFunc(heads, func(id event.RowID) bool { return !due(states[id]) })
 	for len(heads) > 0 {
 		rows, err := b.load(ctx, heads[:min(len(heads), b.loadSize())])
 		if err != nil {
@@ -143,7 +143,7 @@ func (b *batch) addHeads(ctx context.Context) error {
 // walk continues the pass until it ends or the batch is full.
 func (b *batch) walk(ctx context.Context) error {
 	p := &b.pass
-	var ids []relay.RowID
+	var ids []event.RowID
 	var rows []*row // for the first ids
 	for ; !p.finished() && !b.More; p.next++ {
 		e := &p.entries[p.next]
@@ -182,7 +182,7 @@ func (b *batch) needsLoad(e *entry) bool {
 }
 
 // upcoming returns the next rows to load.
-func (b *batch) upcoming() (ids []relay.RowID) {
+func (b *batch) upcoming() (ids []event.RowID) {
 	for i, n := b.pass.next, b.loadSize(); i < len(b.pass.entries) && len(ids) < n; i++ {
 		if e := &b.pass.entries[i]; b.needsLoad(e) {
 			ids = append(ids, e.row)
@@ -193,7 +193,7 @@ func (b *batch) upcoming() (ids []relay.RowID) {
 
 // visit decides on a row, and returns unvisited if it does not fit the batch.
 func (b *batch) visit(e *entry, r *row) visit {
-	if r == nil || r.State == relay.StateSent || r.State == relay.StateUnknown || relay.HashEvent(r.tag) != e.tag {
+	if r == nil || r.State == event.StateSent || r.State == event.StateUnknown || event.HashEvent(r.tag) != e.tag {
 		return gone
 	}
 	p := &b.pass
@@ -229,7 +229,7 @@ func (b *batch) waitFor(key uint64, r *row) {
 		if p.held[key] = true; !b.blocked[key] && b.lanes.owns(r.Row, r.Key) {
 			b.lookahead.Add(&r.Event, r.dueIn)
 		}
-	case r.State == relay.StateNew && !p.cameDue(key, due):
+	case r.State == event.StateNew && !p.cameDue(key, due):
 		p.firstDue[key] = due
 	}
 }
@@ -239,7 +239,7 @@ func (b *batch) waitFor(key uint64, r *row) {
 func (b *batch) report(r *row) {
 	key := hashKey(r.Key)
 	if !b.blocked[key] && b.lanes.owns(r.Row, r.Key) && (!b.OpaqueRows() || !b.pass.anyInFlight) {
-		b.Doubts, b.blocked[key] = append(b.Doubts, relay.Doubt{Row: r.Row, Key: *r.Key, State: r.State}), true
+		b.Doubts, b.blocked[key] = append(b.Doubts, event.Doubt{Row: r.Row, Key: *r.Key, State: r.State}), true
 	}
 }
 
@@ -253,9 +253,9 @@ func (b *batch) loadSize() int {
 
 // load reads the rows for a non-empty prefix of ids, with nil for those that are gone. It stops short if they are much
 // larger than expected.
-func (b *batch) load(ctx context.Context, ids []relay.RowID) ([]*row, error) {
+func (b *batch) load(ctx context.Context, ids []event.RowID) ([]*row, error) {
 	for {
-		found, total := make(map[relay.RowID]*row, len(ids)), int64(0)
+		found, total := make(map[event.RowID]*row, len(ids)), int64(0)
 		tooLarge := func() bool { return total/2 > b.request.MaxBytes && len(ids) > 1 }
 		err := b.eachRow(ctx, ids, allFields, func(r *row) {
 			if total += r.Size(); !tooLarge() {

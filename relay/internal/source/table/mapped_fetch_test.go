@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // plain maps the table that createPlain makes.
-var uuidTable = relay.Table{OrderBy: "n", Columns: relay.Columns{ID: "id", MessageKey: "body$.key", Payload: "body", SentAt: "done"}}
+var uuidTable = event.Table{OrderBy: "n", Columns: event.Columns{ID: "id", MessageKey: "body$.key", Payload: "body", SentAt: "done"}}
 
 // createPlain writes events whose key is the first letter of their id.
 func (d *database) createPlain(ids ...string) {
@@ -27,7 +27,7 @@ func plainRow(id string, n int) string {
 	return fmt.Sprintf(`INSERT INTO box (id, n, body) VALUES ('%s', %d, '{"key":"%.1[1]s"}')`, id, n)
 }
 
-func fetch(t *testing.T, s *Store, f relay.Fetch) relay.Fetched {
+func fetch(t *testing.T, s *Store, f event.Fetch) event.Fetched {
 	t.Helper()
 	f.MaxBytes = 1 << 20
 	got, err := s.Fetch(t.Context(), f)
@@ -35,15 +35,15 @@ func fetch(t *testing.T, s *Store, f relay.Fetch) relay.Fetched {
 	return got
 }
 
-func outcomes(state relay.State, events ...*relay.Event) (outs []relay.Outcome) {
+func outcomes(state event.State, events ...*event.Event) (outs []event.Outcome) {
 	for _, e := range events {
-		outs = append(outs, relay.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: state,
-			Attempt: state != relay.StateSent, RetryAfter: time.Hour, LastError: `it's \ ? 💥 broken`})
+		outs = append(outs, event.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: state,
+			Attempt: state != event.StateSent, RetryAfter: time.Hour, LastError: `it's \ ? 💥 broken`})
 	}
 	return outs
 }
 
-func settle(t *testing.T, s *Store, state relay.State, events ...*relay.Event) {
+func settle(t *testing.T, s *Store, state event.State, events ...*event.Event) {
 	t.Helper()
 	lost, err := s.Settle(t.Context(), outcomes(state, events...))
 	require.NoError(t, err)
@@ -55,8 +55,8 @@ func drain(t *testing.T, s *Store) (ids []string) {
 	t.Helper()
 	for more, n := true, 0; more; n++ {
 		require.Less(t, n, 100, "the store does not finish")
-		got := fetch(t, s, relay.Fetch{Limit: 2})
-		settle(t, s, relay.StateSent, got.Events...)
+		got := fetch(t, s, event.Fetch{Limit: 2})
+		settle(t, s, event.StateSent, got.Events...)
 		for _, e := range got.Events {
 			require.NoError(t, e.Malformed)
 			ids = append(ids, e.ID)
@@ -78,7 +78,7 @@ func TestFetch_LateCommitIsNotOvertakenWithinItsKey(t *testing.T) {
 		require.NoError(t, err)
 		_, err = tx.Exec(plainRow("a-late", 5))
 		require.NoError(t, err)
-		settle(t, s, relay.StateSent, fetch(t, s, relay.Fetch{Limit: 2}).Events...)
+		settle(t, s, event.StateSent, fetch(t, s, event.Fetch{Limit: 2}).Events...)
 		require.NoError(t, tx.Commit())
 		d.exec(plainRow("a-after", 25))
 		require.Equal(t, []string{"b2", "a-late", "a-after", "b1"}, drain(t, s))
@@ -90,17 +90,17 @@ func TestFetch_BlockedKeySurvivesARestartAndStarvesNoOther(t *testing.T) {
 		behind := []string{"a8", "a7", "a6", "a5", "a4", "a3"}
 		d.createPlain(slices.Concat([]string{"a9"}, behind, []string{"b1"})...)
 		s := d.open(uuidTable)
-		settle(t, s, relay.StateFailed, fetch(t, s, relay.Fetch{Limit: 1}).Events...)
+		settle(t, s, event.StateFailed, fetch(t, s, event.Fetch{Limit: 1}).Events...)
 		d.exec(plainRow("a-older", 1))
 
 		s = d.open(uuidTable)
 		s.layout.(*mapped).passRows = 2
-		got := fetch(t, s, relay.Fetch{Limit: 9})
+		got := fetch(t, s, event.Fetch{Limit: 9})
 		require.Equal(t, "a-older", got.Events[0].ID)
 		require.Empty(t, got.Doubts, "the relay would block the older event too")
-		settle(t, s, relay.StateSent, got.Events...)
+		settle(t, s, event.StateSent, got.Events...)
 		require.Equal(t, []string{"b1"}, drain(t, s))
-		require.Equal(t, []relay.Doubt{{Row: "a9", Key: "a", State: relay.StateFailed}}, fetch(t, s, relay.Fetch{Limit: 9}).Doubts)
+		require.Equal(t, []event.Doubt{{Row: "a9", Key: "a", State: event.StateFailed}}, fetch(t, s, event.Fetch{Limit: 9}).Doubts)
 
 		d.exec("UPDATE box_postrider SET next_retry_at = 0")
 		require.Equal(t, append([]string{"a9"}, behind...), drain(t, s))
@@ -113,7 +113,7 @@ func TestFetch_StaleCompanionRowsHideNoEvent(t *testing.T) {
 		d.exec("CREATE TABLE box (id INT PRIMARY KEY, n INT, body TEXT, done {time})", plainRow("1", 1), plainRow("2", 2), plainRow("3", 3))
 		s := d.open(uuidTable)
 		require.True(t, s.OpaqueRows())
-		settle(t, s, relay.StateDead, fetch(t, s, relay.Fetch{Limit: 3}).Events...)
+		settle(t, s, event.StateDead, fetch(t, s, event.Fetch{Limit: 3}).Events...)
 		require.Empty(t, drain(t, s))
 		d.exec("UPDATE box_postrider SET state = 'DISCARDED', updated_at = 0", "DELETE FROM box WHERE id < 3", `INSERT INTO box VALUES (1, 1, '{"another":1}', NULL)`)
 		require.Equal(t, []string{"1"}, drain(t, s))

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -25,7 +25,7 @@ const (
 
 var uuidText = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
-func (a adminTable) Candidates(ctx context.Context, f relay.Filter) (string, []any, error) {
+func (a adminTable) Candidates(ctx context.Context, f event.Filter) (string, []any, error) {
 	parts := []string{a.selected()}
 	if len(f.EventIDs) > 0 {
 		parts = append(parts, a.mayHave(f.EventIDs, mapping.EventID))
@@ -76,12 +76,12 @@ func (a adminTable) CreatedFrom(t, _ time.Time) string {
 
 // amongFailed lists the rows that may be in states that few rows have, so that finding them does not read the
 // backlog. It is TRUE for other states.
-func (a adminTable) amongFailed(ctx context.Context, states []relay.State) (string, error) {
+func (a adminTable) amongFailed(ctx context.Context, states []event.State) (string, error) {
 	var queries []string
 	for _, wanted := range states {
 		switch wanted {
-		case relay.StateAbandoned, relay.StateSending: // Only the table shows a claim.
-		case relay.StateFailed, relay.StateDead, relay.StateDiscarded:
+		case event.StateAbandoned, event.StateSending: // Only the table shows a claim.
+		case event.StateFailed, event.StateDead, event.StateDiscarded:
 			if a.hasCompanion {
 				queries = append(queries, fmt.Sprintf("SELECT row_id FROM %s WHERE state = '%s'", a.companion, wanted))
 			}
@@ -90,11 +90,11 @@ func (a adminTable) amongFailed(ctx context.Context, states []relay.State) (stri
 		}
 		if word := state.Word(a.states, wanted); len(a.ownValues(word)) > 0 {
 			queries = append(queries, fmt.Sprintf("SELECT %s FROM %s t WHERE %s", a.rowID(), a.Table, a.hasStatus(word)))
-		} else if wanted == relay.StateFailed {
+		} else if wanted == event.StateFailed {
 			queries = append(queries, fmt.Sprintf("SELECT %s FROM %s t WHERE %s AND %s", a.rowID(), a.Table, a.markedAs(), a.rules().ShowsFailure()))
 		}
 	}
-	var ids []relay.RowID
+	var ids []event.RowID
 	for _, query := range queries {
 		found, err := a.rowIDs(ctx, fmt.Sprintf("%s LIMIT %d", query, maxFailedIDs))
 		if err != nil {

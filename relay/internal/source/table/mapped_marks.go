@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -47,14 +47,14 @@ func (s *Store) completeDelay(set string) string {
 }
 
 // update returns the statement that changes those of rows that meet a condition.
-func (s *Store) update(rows []relay.RowID, sets assignments, condition string) string {
+func (s *Store) update(rows []event.RowID, sets assignments, condition string) string {
 	sets = s.complete(sets)
 	list := db.Join(slices.Sorted(maps.Keys(sets)), ", ", func(column string) string { return s.sql.Quote(column) + " = " + sets[column] })
 	return fmt.Sprintf("UPDATE %s AS t%s SET %s WHERE %s AND %s", s.Table, s.idIndex, list, s.rowsIn(rows), unindexed(condition))
 }
 
 // delete returns the statement that deletes those of rows that meet a condition.
-func (s *Store) delete(rows []relay.RowID, condition string) string {
+func (s *Store) delete(rows []event.RowID, condition string) string {
 	condition = unindexed(condition)
 	if payload := s.m.InputsOf(mapping.Payload); s.idIndex != "" && len(payload) > 0 {
 		condition += " AND " + db.BeyondIndex(s.col(s.m.Inputs[payload[0]]))
@@ -73,7 +73,7 @@ func (s *Store) statusValue(configured string) string {
 
 // markSent returns the statements that mark or delete published rows that meet a condition, which is built
 // for the rows of each statement.
-func (s *Store) markSent(outs []relay.Outcome, condition func([]relay.RowID) string) (statements []string) {
+func (s *Store) markSent(outs []event.Outcome, condition func([]event.RowID) string) (statements []string) {
 	c, size := &s.m.Columns, s.rowsPerStatement()
 	if c.KafkaTopic+c.KafkaPartition+c.KafkaOffset != "" {
 		size = min(size, receiptsPerStatement)
@@ -88,7 +88,7 @@ func (s *Store) markSent(outs []relay.Outcome, condition func([]relay.RowID) str
 	return statements
 }
 
-func (s *Store) sentValues(outs []relay.Outcome) assignments {
+func (s *Store) sentValues(outs []event.Outcome) assignments {
 	c := &s.m.Columns
 	sets := assignments{c.Status: s.statusValue(s.states.Sent), c.SentAt: s.clock(c.SentAt)}
 	if s.column(c.LastError).Nullable {
@@ -98,16 +98,16 @@ func (s *Store) sentValues(outs []relay.Outcome) assignments {
 		scheduled := fmt.Sprintf("%s > %s AND %s", s.micros(c.NextRetryAt), s.micros(c.CreatedAt), s.oneOf(c.Status, s.m.Pending))
 		sets[c.LastError], sets[c.NextRetryAt] = sqlstore.KeepNote(scheduled, s.col(c.LastError), "NULL"), "NULL"
 	}
-	receipt := func(column string, value func(relay.Receipt) string) {
+	receipt := func(column string, value func(event.Receipt) string) {
 		if column != "" {
-			sets[column] = "CASE " + s.rowID() + db.Join(outs, "", func(o relay.Outcome) string {
+			sets[column] = "CASE " + s.rowID() + db.Join(outs, "", func(o event.Outcome) string {
 				return " WHEN " + s.rowLiteral(o.Row) + " THEN " + value(o.Receipt)
 			}) + " END"
 		}
 	}
-	receipt(c.KafkaTopic, func(r relay.Receipt) string { return s.fitted(c.KafkaTopic, s.sql.Literal(r.Topic)) })
-	receipt(c.KafkaPartition, func(r relay.Receipt) string { return strconv.Itoa(int(r.Partition)) })
-	receipt(c.KafkaOffset, func(r relay.Receipt) string { return strconv.FormatInt(r.Offset, 10) })
+	receipt(c.KafkaTopic, func(r event.Receipt) string { return s.fitted(c.KafkaTopic, s.sql.Literal(r.Topic)) })
+	receipt(c.KafkaPartition, func(r event.Receipt) string { return strconv.Itoa(int(r.Partition)) })
+	receipt(c.KafkaOffset, func(r event.Receipt) string { return strconv.FormatInt(r.Offset, 10) })
 	for _, a := range s.m.OnSent {
 		if sets[a.Column] = s.value(a.Column, a.Value); a.Now {
 			sets[a.Column] = s.timeValue(a.Column, fmt.Sprintf("%s + %d", s.sql.Now(), a.Offset.Microseconds()))
@@ -118,14 +118,14 @@ func (s *Store) sentValues(outs []relay.Outcome) assignments {
 
 // retryValues copies a companion row into the columns that the table has for it, for other software to see. It is
 // empty if there are none. state is StateFailed or StateDead.
-func (s *Store) retryValues(state relay.State) assignments {
+func (s *Store) retryValues(state event.State) assignments {
 	c := &s.m.Columns
 	stored := func(expr string) string {
 		return "(SELECT " + expr + " FROM " + s.companion + " c WHERE c.row_id = " + s.rowID() + ")"
 	}
 	attempts, status := s.sql.FitInteger(s.ref(c.RetryCount), "c.attempts"), s.states.Dead
 	sets := assignments{c.RetryCount: stored(attempts), c.LastError: stored(s.fitted(c.LastError, "c.last_error"))}
-	if state == relay.StateFailed {
+	if state == event.StateFailed {
 		status, sets[c.NextRetryAt] = s.states.Failed, stored(s.timeValue(c.NextRetryAt, "c.next_retry_at"))
 	}
 	if s.m.Marker == mapping.ByStatus && s.states.Sending+s.states.Failed+s.states.Dead != "" {
@@ -141,8 +141,8 @@ func (s *Store) fitted(column, text string) string {
 }
 
 // RowsOf returns the row ids of outcomes.
-func RowsOf(outs []relay.Outcome) []relay.RowID {
-	rows := make([]relay.RowID, len(outs))
+func RowsOf(outs []event.Outcome) []event.RowID {
+	rows := make([]event.RowID, len(outs))
 	for i := range outs {
 		rows[i] = outs[i].Row
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -94,18 +94,18 @@ func (s *Store) orderAdvice(ctx context.Context) (advice db.OrderAdvice, err err
 
 // hasTies looks for two events of one key with the same order values, in a sample of the backlog.
 func (s *Store) hasTies(ctx context.Context, columns []string) (tied bool, err error) {
-	byValue := map[string][]relay.RowID{}
+	byValue := map[string][]event.RowID{}
 	err = s.db.Read(ctx, fmt.Sprintf("SELECT %s, %s FROM %s t WHERE %s LIMIT %d", s.rowID(), db.Join(columns, ", ", s.raw), s.Table, s.unsent(), sampleRows),
 		func(values [][]byte) error {
 			value := fmt.Sprintf("%q", values[1:])
-			byValue[value] = append(byValue[value], relay.RowID(values[0]))
+			byValue[value] = append(byValue[value], event.RowID(values[0]))
 			return nil
 		})
 	if err != nil {
 		return false, err
 	}
-	var candidates []relay.RowID
-	valueOf := map[relay.RowID]string{}
+	var candidates []event.RowID
+	valueOf := map[event.RowID]string{}
 	for value, ids := range byValue {
 		for i := 0; len(ids) > 1 && i < len(ids) && len(candidates) < sampleRows/10; i++ { // keys may be in large payloads
 			candidates, valueOf[ids[i]] = append(candidates, ids[i]), value

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
 
@@ -41,11 +41,11 @@ type pass struct {
 	keysSince   time.Time
 
 	// waiting holds the rows that could not be sent, without their payloads. They are often the largest.
-	waiting map[relay.RowID]*row
+	waiting map[event.RowID]*row
 }
 
 type entry struct {
-	row relay.RowID
+	row event.RowID
 	tag uint64 // hashed
 	key uint64 // hashed; 0 until the row is loaded, and for a row without a key
 	visit
@@ -67,7 +67,7 @@ func hashKey(key *string) uint64 {
 	if key == nil {
 		return 0
 	}
-	return max(relay.HashEvent(*key), 1)
+	return max(event.HashEvent(*key), 1)
 }
 
 func (p *pass) finished() bool { return p.next == len(p.entries) }
@@ -80,7 +80,7 @@ func (p *pass) cameDue(key uint64, at time.Time) bool {
 
 // reopen goes back to the rows that were skipped or may have been handed back, for the reopened keys and those of
 // rows that have failed.
-func (p *pass) reopen(reopened []relay.Blocked, failed map[relay.RowID]bool) {
+func (p *pass) reopen(reopened []event.Blocked, failed map[event.RowID]bool) {
 	if len(reopened)+len(failed) == 0 || p.finished() {
 		return
 	}
@@ -108,7 +108,7 @@ func (p *pass) reopen(reopened []relay.Blocked, failed map[relay.RowID]bool) {
 
 // listed is the condition for rows that can be sent or can block a key.
 func (s *Store) listed() string {
-	if s.options.OnDead == relay.OnDeadSkip {
+	if s.options.OnDead == event.OnDeadSkip {
 		return s.markedAs(s.states.Sending, s.states.Failed)
 	}
 	return s.unsent()
@@ -119,7 +119,7 @@ func (s *Store) listed() string {
 func (s *mapped) startPass(ctx context.Context, busy int) error {
 	began, last := time.Now(), &s.pass
 	p := pass{held: map[uint64]bool{}, firstDue: map[uint64]time.Time{}, keysSince: last.keysSince}
-	limit, known := s.passRows+busy+last.unplaced, map[relay.RowID]*entry{}
+	limit, known := s.passRows+busy+last.unplaced, map[event.RowID]*entry{}
 	for i := range last.entries {
 		switch e := &last.entries[i]; e.visit {
 		case skipped:
@@ -130,18 +130,18 @@ func (s *mapped) startPass(ctx context.Context, busy int) error {
 		}
 	}
 	if time.Since(p.keysSince) > keysLast {
-		maps.DeleteFunc(known, func(id relay.RowID, _ *entry) bool {
+		maps.DeleteFunc(known, func(id event.RowID, _ *entry) bool {
 			return last.waiting[id] == nil || state.Blocks(last.waiting[id].State, s.skipsDead())
 		})
 		p.keysSince = began
 	}
-	var waiting []relay.RowID
+	var waiting []event.RowID
 	var times listedTimes
 	err := s.readListing(ctx, limit, func(values [][]byte) error {
 		if values[0] == nil {
 			return errors.New("an unsent row has an id that is NULL or of an unusable type; give the row a valid id")
 		}
-		e := entry{row: relay.RowID(values[0]), tag: relay.HashEvent(string(values[1]))}
+		e := entry{row: event.RowID(values[0]), tag: event.HashEvent(string(values[1]))}
 		if was := known[e.row]; was != nil && was.tag == e.tag {
 			if e.key = was.key; last.waiting[e.row] != nil {
 				waiting = append(waiting, e.row)

@@ -8,7 +8,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -131,8 +131,8 @@ func (s *mapped) listedKeys(ctx context.Context, entries []entry, scheduled []li
 	for _, row := range scheduled {
 		wanted = append(wanted, row.entry)
 	}
-	var ids []relay.RowID
-	keys, index := make(map[int]uint64, len(wanted)), map[relay.RowID]int{}
+	var ids []event.RowID
+	keys, index := make(map[int]uint64, len(wanted)), map[event.RowID]int{}
 	for _, i := range wanted {
 		if keys[i] = entries[i].key; keys[i] == 0 {
 			ids, index[entries[i].row] = append(ids, entries[i].row), i

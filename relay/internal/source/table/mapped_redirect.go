@@ -4,19 +4,19 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
 
 // stateRedirected is the state of a companion row that only holds the topic that an operator chose for its event.
-const stateRedirected relay.State = "REDIRECTED"
+const stateRedirected event.State = "REDIRECTED"
 
 // withoutRedirect is the condition that a companion row holds no such topic.
 var withoutRedirect = redirect.Noted("last_error") + " IS NOT TRUE"
 
 // clearRetries returns the statements that delete the companion rows of sent events, except for their chosen topics.
-func (s *Store) clearRetries(rows []relay.RowID) []string {
+func (s *Store) clearRetries(rows []event.RowID) []string {
 	remove := s.deleteRetries(rows) + " AND state <> 'DISCARDED'"
 	if s.deletes() {
 		return []string{remove}
@@ -48,7 +48,7 @@ func (a adminTable) NoteTopic(ctx context.Context, id, topic string) (bool, erro
 	}
 	_, err := a.repair(ctx, []string{id}, "TRUE", nil, "", func(r *retry) {
 		r.state, r.after = r.row.State, r.row.dueIn
-		if r.state != relay.StateFailed && r.state != relay.StateDead && r.state != relay.StateDiscarded {
+		if r.state != event.StateFailed && r.state != event.StateDead && r.state != event.StateDiscarded {
 			r.state = stateRedirected
 		}
 		r.lastError = redirect.With(r.lastError, topic)

@@ -7,19 +7,19 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
 
 func (a adminTable) Retry(ctx context.Context, ids []string, condition, topic string) (int64, error) {
-	sets, inColumn := a.retryValues(relay.StateFailed), a.SQL().HasOwnTopic()
+	sets, inColumn := a.retryValues(event.StateFailed), a.SQL().HasOwnTopic()
 	if topic != "" && inColumn {
 		sets[a.m.Columns.Topic] = a.sql.Literal(topic)
 	}
 	rows, err := a.repair(ctx, ids, condition, sets, a.unsent(), func(r *retry) {
-		r.state, r.attempts = relay.StateFailed, 0
+		r.state, r.attempts = event.StateFailed, 0
 		if topic != "" && !inColumn {
 			r.lastError = redirect.Note(topic) + ": "
 		}
@@ -28,14 +28,14 @@ func (a adminTable) Retry(ctx context.Context, ids []string, condition, topic st
 }
 
 func (a adminTable) Discard(ctx context.Context, ids []string, condition, reason string) (int64, error) {
-	rows, err := a.repair(ctx, ids, condition, a.retryValues(relay.StateDead), a.unsent(), func(r *retry) {
-		r.state, r.lastError = relay.StateDiscarded, strings.TrimSuffix(sqlstore.DiscardedPrefix+" "+reason+": "+r.lastError, ": ")
+	rows, err := a.repair(ctx, ids, condition, a.retryValues(event.StateDead), a.unsent(), func(r *retry) {
+		r.state, r.lastError = event.StateDiscarded, strings.TrimSuffix(sqlstore.DiscardedPrefix+" "+reason+": "+r.lastError, ": ")
 	})
 	return int64(len(rows)), err
 }
 
 func (a adminTable) Requeue(ctx context.Context, ids []string, condition string, addHeader bool) (int64, error) {
-	sets := a.retryValues(relay.StateFailed)
+	sets := a.retryValues(event.StateFailed)
 	if sets[a.m.Columns.Status] = a.statusValue(a.states.Failed); a.m.Marker == mapping.ByNullTime {
 		sets[a.m.Columns.SentAt] = a.unsentTime()
 	}
@@ -49,7 +49,7 @@ func (a adminTable) Requeue(ctx context.Context, ids []string, condition string,
 	}
 	rows, err := a.repair(ctx, ids, condition, sets, a.sent(), func(r *retry) {
 		topic := redirect.Topic(r.lastError)
-		*r = retry{row: r.row, state: relay.StateFailed, replay: addHeader}
+		*r = retry{row: r.row, state: event.StateFailed, replay: addHeader}
 		if topic != "" {
 			r.lastError = redirect.With("", topic)
 		}
@@ -64,9 +64,9 @@ func (a adminTable) Requeue(ctx context.Context, ids []string, condition string,
 
 // repair edits the retry state of the rows among ids that meet a condition, and returns them. The same transaction
 // applies sets to those that still meet guard.
-func (a adminTable) repair(ctx context.Context, ids []string, condition string, sets assignments, guard string, edit func(*retry)) (rows []relay.RowID, err error) {
+func (a adminTable) repair(ctx context.Context, ids []string, condition string, sets assignments, guard string, edit func(*retry)) (rows []event.RowID, err error) {
 	var retries []retry
-	err = a.details(ctx, a.RowIn(ids)+" AND "+condition, nil, func(r *row, e relay.EventRow) {
+	err = a.details(ctx, a.RowIn(ids)+" AND "+condition, nil, func(r *row, e event.EventRow) {
 		next := retry{row: r, attempts: r.RetryCount, lastError: e.LastError, replay: r.replay}
 		edit(&next)
 		if redirect.Topic(next.lastError) != "" { // the relay looks for the note only if there is a retry count

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -29,10 +29,10 @@ func (s *Store) key() []db.Ref {
 	return key
 }
 
-// rowID is the expression for a row's relay.RowID.
+// rowID is the expression for a row's event.RowID.
 func (s *Store) rowID() string { return s.sql.RowID(s.key()) }
 
-func (s *Store) rowsIn(rows []relay.RowID) string { return s.sql.RowsIn(s.key(), rows) }
+func (s *Store) rowsIn(rows []event.RowID) string { return s.sql.RowsIn(s.key(), rows) }
 
 // tag is an expression that tells apart two events that had the same row id, as after TRUNCATE.
 func (s *Store) tag() string {
@@ -42,7 +42,7 @@ func (s *Store) tag() string {
 	return s.sql.Tag(s.ref(s.tagColumn))
 }
 
-// digest is the expression for relay.Event.Tag, or "" if ids do not come back without the event id changing.
+// digest is the expression for event.Event.Tag, or "" if ids do not come back without the event id changing.
 func (s *Store) digest() string {
 	if s.separateEventID() || s.tagColumn == "" {
 		return ""
@@ -60,9 +60,9 @@ func (s *Store) digest() string {
 }
 
 // asRead is the condition that rows still hold the events of the outcomes.
-func (s *Store) asRead(outs []relay.Outcome) string {
-	if s.digest() == "" || slices.ContainsFunc(outs, func(o relay.Outcome) bool { return !db.IsInteger(o.Tag) }) {
+func (s *Store) asRead(outs []event.Outcome) string {
+	if s.digest() == "" || slices.ContainsFunc(outs, func(o event.Outcome) bool { return !db.IsInteger(o.Tag) }) {
 		return "TRUE"
 	}
-	return s.digest() + " IN (" + db.Join(outs, ",", func(o relay.Outcome) string { return o.Tag }) + ")"
+	return s.digest() + " IN (" + db.Join(outs, ",", func(o event.Outcome) string { return o.Tag }) + ")"
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
@@ -18,7 +18,7 @@ import (
 
 // row is an outbox row with its retry state. Its State may also be StateDiscarded or StateUnknown.
 type row struct {
-	relay.Event
+	event.Event
 	tag     string
 	dueIn   time.Duration // 0 when due
 	delayed time.Time     // its due time, if state.Conditions.Delayed would hold
@@ -39,7 +39,7 @@ var (
 
 func (r *row) unsettled() bool { return state.IsUnsettled(r.State) }
 
-func (r *row) sendable() bool { return r.unsettled() && r.State != relay.StateDead && r.dueIn == 0 }
+func (r *row) sendable() bool { return r.unsettled() && r.State != event.StateDead && r.dueIn == 0 }
 
 // input reads a column for mapping.Fill.
 func (s *Store) input(column string) string {
@@ -77,13 +77,13 @@ func (s *Store) decode(values [][]byte) *row {
 	const hasReplayHeader, hasNoError = 1, 2
 	companion := integer(values[5])
 	r := &row{tag: string(values[1]), tracked: values[5] != nil, replay: companion&hasReplayHeader != 0}
-	r.Row, r.State, r.RetryCount = relay.RowID(values[0]), relay.State(values[2]), int(integer(values[3]))
+	r.Row, r.State, r.RetryCount = event.RowID(values[0]), event.State(values[2]), int(integer(values[3]))
 	now := integer(values[6])
 	r.dueIn = time.Duration(min(max(integer(values[4])-now, 0), maxDueIn.Microseconds())) * time.Microsecond
 	if r.CreatedAt = mapping.CreatedAt(time.UnixMicro(integer(values[7]))); !r.CreatedAt.IsZero() {
 		r.Age = max(time.UnixMicro(now).Sub(r.CreatedAt), 0)
 	}
-	untried := r.State == relay.StateNew && !r.tracked
+	untried := r.State == event.StateNew && !r.tracked
 	if due := time.UnixMicro(integer(values[4])); values[4] != nil && untried && due.Sub(r.CreatedAt) > state.ClockJitter {
 		r.delayed = due
 	}
@@ -99,13 +99,13 @@ func (s *Store) decode(values [][]byte) *row {
 		r.Headers[i].Value = bytes.Clone(r.Headers[i].Value)
 	}
 	if r.replay && !sqlstore.Replayed(&r.Event) {
-		r.Headers = append(r.Headers, relay.Header{Name: sqlstore.ReplayHeader, Value: []byte("true")})
+		r.Headers = append(r.Headers, event.Header{Name: sqlstore.ReplayHeader, Value: []byte("true")})
 	}
 	return r
 }
 
 // eachRow reads those of ids that exist, in no particular order.
-func (s *Store) eachRow(ctx context.Context, ids []relay.RowID, fields []mapping.Field, each func(*row)) error {
+func (s *Store) eachRow(ctx context.Context, ids []event.RowID, fields []mapping.Field, each func(*row)) error {
 	for part := range slices.Chunk(ids, s.rowsPerStatement()) {
 		query := "SELECT " + s.selectList(fields...) + " FROM " + s.joined(s.idIndex) + " WHERE " + s.rowsIn(part)
 		if err := s.db.Read(ctx, query, func(values [][]byte) error { each(s.decode(values)); return nil }); err != nil {
@@ -116,8 +116,8 @@ func (s *Store) eachRow(ctx context.Context, ids []relay.RowID, fields []mapping
 }
 
 // lookup reads rows by id, without payloads. A row that is not in the result does not exist.
-func (s *Store) lookup(ctx context.Context, ids []relay.RowID, fields ...mapping.Field) (map[relay.RowID]*row, error) {
-	rows := make(map[relay.RowID]*row, len(ids))
+func (s *Store) lookup(ctx context.Context, ids []event.RowID, fields ...mapping.Field) (map[event.RowID]*row, error) {
+	rows := make(map[event.RowID]*row, len(ids))
 	err := s.eachRow(ctx, ids, fields, func(r *row) { r.Payload, rows[r.Row] = nil, r })
 	if err == nil && s.zonedID() {
 		err = s.addRespelled(ctx, rows, ids, fields)
@@ -129,16 +129,16 @@ func (s *Store) lookup(ctx context.Context, ids []relay.RowID, fields ...mapping
 }
 
 // rowIDs returns the first column of a query.
-func (s *Store) rowIDs(ctx context.Context, query string) (ids []relay.RowID, err error) {
+func (s *Store) rowIDs(ctx context.Context, query string) (ids []event.RowID, err error) {
 	err = s.db.Read(ctx, query, func(values [][]byte) error {
-		ids = append(ids, relay.RowID(values[0]))
+		ids = append(ids, event.RowID(values[0]))
 		return nil
 	})
 	return ids, err
 }
 
 // filter returns those of ids that meet a condition on the outbox table. suffix may be a locking clause.
-func (s *Store) filter(ctx context.Context, ids []relay.RowID, condition, suffix string) (matches []relay.RowID, err error) {
+func (s *Store) filter(ctx context.Context, ids []event.RowID, condition, suffix string) (matches []event.RowID, err error) {
 	for part := range slices.Chunk(ids, s.rowsPerStatement()) {
 		found, err := s.rowIDs(ctx, fmt.Sprintf("SELECT %s FROM %s t%s WHERE %s AND %s%s", s.rowID(), s.Table, s.idIndex, s.rowsIn(part), unindexed(condition), suffix))
 		if err != nil {

@@ -6,23 +6,22 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
-// Settle implements relay.Store. No transaction waits for the relay to compute something, so a frozen relay holds no
+// Settle implements event.Store. No transaction waits for the relay to compute something, so a frozen relay holds no
 // locks on PostgreSQL.
-func (s *mapped) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.RowID, err error) {
+func (s *mapped) Settle(ctx context.Context, outs []event.Outcome) (lost []event.RowID, err error) {
 	done := len(outs) == 0
-	if !done && !s.separateEventID() && !slices.ContainsFunc(outs, func(o relay.Outcome) bool { return o.From != relay.StateNew || o.State != relay.StateSent }) {
+	if !done && !s.separateEventID() && !slices.ContainsFunc(outs, func(o event.Outcome) bool { return o.From != event.StateNew || o.State != event.StateSent }) {
 		done, err = s.settleNew(ctx, outs)
 	}
 	if !done && err == nil {
 		lost, err = s.settleAny(ctx, outs)
 	}
-	if errors.Is(err, markerr.ErrLocked) {
+	if errors.Is(err, event.ErrLocked) {
 		err = s.nameLocked(ctx, RowsOf(outs))
 	}
 	if err != nil {
@@ -38,9 +37,9 @@ func (s *Store) separateEventID() bool {
 
 // settleNew marks events that were sent at the first attempt, without reading them first. It reports whether all of
 // them are marked now.
-func (s *mapped) settleNew(ctx context.Context, outs []relay.Outcome) (done bool, err error) {
+func (s *mapped) settleNew(ctx context.Context, outs []event.Outcome) (done bool, err error) {
 	untracked := "(NOT " + s.anyRetries() + " OR " + s.storedState() + " IS NULL)"
-	n, err := s.db.Write(ctx, s.markSent(outs, func([]relay.RowID) string { return s.markedAs() + " AND " + untracked })...)
+	n, err := s.db.Write(ctx, s.markSent(outs, func([]event.RowID) string { return s.markedAs() + " AND " + untracked })...)
 	if err != nil || n != int64(len(outs)) {
 		return false, err
 	}
@@ -58,14 +57,14 @@ func (s *Store) storedState() string {
 
 // settlement is the outcomes of one Settle, checked against the current rows.
 type settlement struct {
-	sent    []relay.Outcome
+	sent    []event.Outcome
 	retries []retry
-	tracked []relay.RowID          // sent rows that have a companion row
-	tags    map[relay.RowID]string // of the sent rows
-	lost    []relay.RowID
+	tracked []event.RowID          // sent rows that have a companion row
+	tags    map[event.RowID]string // of the sent rows
+	lost    []event.RowID
 }
 
-func (s *mapped) settleAny(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+func (s *mapped) settleAny(ctx context.Context, outs []event.Outcome) ([]event.RowID, error) {
 	rows, err := s.lookup(ctx, RowsOf(outs), mapping.EventID)
 	if err != nil {
 		return nil, err
@@ -75,12 +74,12 @@ func (s *mapped) settleAny(ctx context.Context, outs []relay.Outcome) ([]relay.R
 		return t.lost, nil
 	}
 	// Tags keep the mark from hitting another event that has taken a row id since the lookup.
-	markable := func(rows []relay.RowID) string {
+	markable := func(rows []event.RowID) string {
 		condition := s.unsent() + " AND coalesce(" + s.storedState() + ", '') <> 'DISCARDED' AND (" + s.rules().ShowsDiscard() + ") IS NOT TRUE"
 		if s.tagColumn == "" {
 			return condition
 		}
-		return condition + " AND " + s.tag() + " IN (" + db.Join(rows, ",", func(id relay.RowID) string { return s.sql.Literal(t.tags[id]) }) + ")"
+		return condition + " AND " + s.tag() + " IN (" + db.Join(rows, ",", func(id event.RowID) string { return s.sql.Literal(t.tags[id]) }) + ")"
 	}
 	statements := s.markSent(t.sent, markable)
 	for part := range slices.Chunk(t.tracked, idsPerStatement) {
@@ -90,18 +89,18 @@ func (s *mapped) settleAny(ctx context.Context, outs []relay.Outcome) ([]relay.R
 		return nil, err
 	}
 	s.mu.Lock()
-	s.failed = append(s.failed, retriesIn(t.retries, relay.StateFailed)...)
+	s.failed = append(s.failed, retriesIn(t.retries, event.StateFailed)...)
 	s.mu.Unlock()
 	return t.lost, s.verify(ctx, t, markable)
 }
 
-func (s *Store) compare(outs []relay.Outcome, rows map[relay.RowID]*row) (t settlement) {
-	t.tags = make(map[relay.RowID]string, len(outs))
+func (s *Store) compare(outs []event.Outcome, rows map[event.RowID]*row) (t settlement) {
+	t.tags = make(map[event.RowID]string, len(outs))
 	for _, o := range outs {
-		r, sent := rows[o.Row], o.State == relay.StateSent
+		r, sent := rows[o.Row], o.State == event.StateSent
 		switch {
-		case sent && (r == nil && s.deletes() || r != nil && r.State == relay.StateSent): // as by an earlier call
-		case r == nil, r.ID != o.EventID, o.Tag != "" && o.Tag != r.Tag, !r.unsettled(), r.State != o.From && (!sent || s.options.Claim != relay.ClaimLanes):
+		case sent && (r == nil && s.deletes() || r != nil && r.State == event.StateSent): // as by an earlier call
+		case r == nil, r.ID != o.EventID, o.Tag != "" && o.Tag != r.Tag, !r.unsettled(), r.State != o.From && (!sent || s.options.Claim != event.ClaimLanes):
 			t.lost = append(t.lost, o.Row)
 		case sent:
 			o.Row = r.Row // a progress record may spell it differently
@@ -109,8 +108,8 @@ func (s *Store) compare(outs []relay.Outcome, rows map[relay.RowID]*row) (t sett
 			if r.tracked {
 				t.tracked = append(t.tracked, o.Row)
 			}
-		case o.State == relay.StateNew:
-		case r.State == relay.StateFailed && r.dueIn > 0: // it was due when read, so this attempt is already counted
+		case o.State == event.StateNew:
+		case r.State == event.StateFailed && r.dueIn > 0: // it was due when read, so this attempt is already counted
 			t.lost = append(t.lost, o.Row)
 		default:
 			if o.Attempt {
@@ -127,7 +126,7 @@ func (s *mapped) recordFailures(retries []retry) (statements []string) {
 	const perStatement = 200 // each has an error text
 	for part := range slices.Chunk(retries, perStatement) {
 		statements = append(statements, s.saveRetries(part))
-		for _, state := range []relay.State{relay.StateFailed, relay.StateDead} {
+		for _, state := range []event.State{event.StateFailed, event.StateDead} {
 			if rows, sets := retriesIn(part, state), s.retryValues(state); len(rows) > 0 && len(sets) > 0 {
 				statements = append(statements, s.update(rows, sets, s.unsent()))
 			}
@@ -136,7 +135,7 @@ func (s *mapped) recordFailures(retries []retry) (statements []string) {
 	return statements
 }
 
-func retriesIn(retries []retry, state relay.State) (rows []relay.RowID) {
+func retriesIn(retries []retry, state event.State) (rows []event.RowID) {
 	for _, r := range retries {
 		if r.state == state {
 			rows = append(rows, r.row.Row)
@@ -147,8 +146,8 @@ func retriesIn(retries []retry, state relay.State) (rows []relay.RowID) {
 
 // verify rejects the marks that a trigger or policy has skipped or undone. It runs after the commit, and so sees the
 // work of deferred triggers.
-func (s *Store) verify(ctx context.Context, t settlement, markable func([]relay.RowID) string) (err error) {
-	var defeated []relay.RowID
+func (s *Store) verify(ctx context.Context, t settlement, markable func([]event.RowID) string) (err error) {
+	var defeated []event.RowID
 	for part := range slices.Chunk(RowsOf(t.sent), s.rowsPerStatement()) {
 		unmarked, err := s.filter(ctx, part, markable(part), "")
 		if err != nil {
@@ -157,34 +156,34 @@ func (s *Store) verify(ctx context.Context, t settlement, markable func([]relay.
 		defeated = append(defeated, unmarked...)
 	}
 	if len(s.ownValues(s.states.Dead)) > 0 {
-		var alive []relay.RowID
-		alive, err = s.filter(ctx, retriesIn(t.retries, relay.StateDead), s.markedAs(s.states.Sending, s.states.Failed)+" AND "+s.storedState()+" = 'DEAD'", "")
+		var alive []event.RowID
+		alive, err = s.filter(ctx, retriesIn(t.retries, event.StateDead), s.markedAs(s.states.Sending, s.states.Failed)+" AND "+s.storedState()+" = 'DEAD'", "")
 		defeated = append(defeated, alive...)
 	}
 	if err != nil || len(defeated) == 0 {
 		return err
 	}
-	return rejection(markerr.ErrNoEffect, defeated, true)
+	return rejection(event.ErrNoEffect, defeated, true)
 }
 
 // nameLocked finds the rows behind a lock timeout.
-func (s *Store) nameLocked(ctx context.Context, ids []relay.RowID) error {
+func (s *Store) nameLocked(ctx context.Context, ids []event.RowID) error {
 	free, err := s.filter(ctx, ids, "TRUE", " FOR UPDATE SKIP LOCKED")
 	if s.db.Denied(err) { // FOR UPDATE needs the UPDATE privilege
-		return rejection(markerr.ErrLocked, nil, false)
+		return rejection(event.ErrLocked, nil, false)
 	} else if err != nil {
 		return err
 	}
 	isFree := set(free)
-	locked, err := s.filter(ctx, slices.DeleteFunc(ids, func(id relay.RowID) bool { return isFree[id] }), "TRUE", "")
+	locked, err := s.filter(ctx, slices.DeleteFunc(ids, func(id event.RowID) bool { return isFree[id] }), "TRUE", "")
 	if err != nil {
 		return err
 	}
-	return rejection(markerr.ErrLocked, locked, false)
+	return rejection(event.ErrLocked, locked, false)
 }
 
-func rejection(cause error, rows []relay.RowID, restWritten bool) error {
-	rejected := &markerr.RejectedError{Err: cause, RestWritten: restWritten}
+func rejection(cause error, rows []event.RowID, restWritten bool) error {
+	rejected := &event.RejectedError{Err: cause, RestWritten: restWritten}
 	for _, row := range rows {
 		rejected.Rows = append(rejected.Rows, string(row))
 	}

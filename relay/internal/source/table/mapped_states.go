@@ -66,7 +66,7 @@ func (s *Store) rules() state.Mapped {
 		Claimed: s.hasStatus(s.states.Sending), Failed: s.hasStatus(s.states.Failed), Dead: s.hasStatus(s.states.Dead)}
 }
 
-// state is the expression for a row's relay.State, including StateDiscarded and StateUnknown.
+// state is the expression for a row's event.State, including StateDiscarded and StateUnknown.
 func (s *Store) state() string { return s.rules().Name() }
 
 // due is the expression for the earliest time to send a row, in microseconds. NULL means at once. A row that other

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -20,9 +20,9 @@ func (s *Store) zonedID() bool {
 }
 
 // respelled returns each id as it would be written today if 66410a9 had written it.
-func (s *Store) respelled(ctx context.Context, ids []relay.RowID) (respelled []relay.RowID, err error) {
+func (s *Store) respelled(ctx context.Context, ids []event.RowID) (respelled []event.RowID, err error) {
 	for part := range slices.Chunk(ids, 500) { // a select list is limited
-		list := db.Join(part, ", ", func(id relay.RowID) string {
+		list := db.Join(part, ", ", func(id event.RowID) string {
 			values := strings.Split(string(id), ",")
 			for i, value := range values {
 				if values[i] = s.sql.Literal(value); i < len(s.m.ID) && s.kind(s.m.ID[i]) == db.KindInstant && db.TimeInID.MatchString(value) {
@@ -33,7 +33,7 @@ func (s *Store) respelled(ctx context.Context, ids []relay.RowID) (respelled []r
 		})
 		err := s.db.Read(ctx, "SELECT "+list, func(values [][]byte) error {
 			for _, v := range values {
-				respelled = append(respelled, relay.RowID(v))
+				respelled = append(respelled, event.RowID(v))
 			}
 			return nil
 		})
@@ -45,13 +45,13 @@ func (s *Store) respelled(ctx context.Context, ids []relay.RowID) (respelled []r
 }
 
 // addRespelled adds the rows that ids name in another spelling, under that spelling.
-func (s *Store) addRespelled(ctx context.Context, rows map[relay.RowID]*row, ids []relay.RowID, fields []mapping.Field) error {
-	missing := slices.DeleteFunc(slices.Clone(ids), func(id relay.RowID) bool { return rows[id] != nil })
+func (s *Store) addRespelled(ctx context.Context, rows map[event.RowID]*row, ids []event.RowID, fields []mapping.Field) error {
+	missing := slices.DeleteFunc(slices.Clone(ids), func(id event.RowID) bool { return rows[id] != nil })
 	current, err := s.respelled(ctx, missing)
 	if err != nil {
 		return err
 	}
-	found := map[relay.RowID]*row{}
+	found := map[event.RowID]*row{}
 	err = s.eachRow(ctx, current, fields, func(r *row) { r.Payload, found[r.Row] = nil, r })
 	for i, id := range current {
 		if found[id] != nil {
@@ -86,7 +86,7 @@ func (s *Store) adoptCompanion(ctx context.Context) error {
 }
 
 // respellCompanion takes the result of a lookup of companion ids.
-func (s *Store) respellCompanion(ctx context.Context, rows map[relay.RowID]*row) error {
+func (s *Store) respellCompanion(ctx context.Context, rows map[event.RowID]*row) error {
 	var statements []string
 	for id, r := range rows {
 		if r.Row == id {
@@ -95,7 +95,7 @@ func (s *Store) respellCompanion(ctx context.Context, rows map[relay.RowID]*row)
 		// If both spellings have a row, a discard is what counts.
 		discarded := fmt.Sprintf("(SELECT count(*) FROM (SELECT state FROM %s WHERE row_id = %s LIMIT 1) o WHERE state = 'DISCARDED') > 0", s.companion, s.rowLiteral(id))
 		taken := fmt.Sprintf("(SELECT count(*) FROM (SELECT 1 FROM %s WHERE row_id = %s LIMIT 1) o) > 0", s.companion, s.rowLiteral(r.Row))
-		statements = append(statements, s.deleteRetries([]relay.RowID{r.Row})+" AND "+discarded, s.deleteRetries([]relay.RowID{id})+" AND "+taken,
+		statements = append(statements, s.deleteRetries([]event.RowID{r.Row})+" AND "+discarded, s.deleteRetries([]event.RowID{id})+" AND "+taken,
 			fmt.Sprintf("UPDATE %s SET row_id = %s WHERE row_id = %s", s.companion, s.rowLiteral(r.Row), s.rowLiteral(id)))
 	}
 	for part := range slices.Chunk(statements, 300) {

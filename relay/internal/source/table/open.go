@@ -7,15 +7,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 // Open connects, checks the table and chooses its layout. Unless o is read-only, it creates a companion table if the
-// layout needs one. A problem that an operator must solve is a *relay.SetupError.
-func Open(ctx context.Context, connect Connect, o relay.StoreOptions) (*Store, error) {
+// layout needs one. A problem that an operator must solve is a *event.SetupError.
+func Open(ctx context.Context, connect Connect, o event.StoreOptions) (*Store, error) {
 	if o.Table.Own && !mapping.Extended(o.Table) {
 		return OpenPlain(ctx, connect, o)
 	}
@@ -25,7 +25,7 @@ func Open(ctx context.Context, connect Connect, o relay.StoreOptions) (*Store, e
 }
 
 // OpenParked is Open for a table that holds copies of another table's events, and so follows that table's rule for schedules.
-func OpenParked(ctx context.Context, connect Connect, o relay.StoreOptions, parked relay.Table) (*Store, error) {
+func OpenParked(ctx context.Context, connect Connect, o event.StoreOptions, parked event.Table) (*Store, error) {
 	rule := mapping.ScheduleRule(o.Table)
 	o.Table = parked
 	return open(ctx, connect, o, func(s *Store) (bool, error) {
@@ -35,14 +35,14 @@ func OpenParked(ctx context.Context, connect Connect, o relay.StoreOptions, park
 }
 
 // OpenMapped is Open with the mapped layout for any table.
-func OpenMapped(ctx context.Context, connect Connect, o relay.StoreOptions) (*Store, error) {
+func OpenMapped(ctx context.Context, connect Connect, o event.StoreOptions) (*Store, error) {
 	return open(ctx, connect, o, func(s *Store) (bool, error) { return s.chooseLayout(ctx, true) })
 }
 
 // OpenPlain is Open for the public Open of a database package, which neither creates nor reads a companion table.
-func OpenPlain(ctx context.Context, connect Connect, o relay.StoreOptions) (*Store, error) {
+func OpenPlain(ctx context.Context, connect Connect, o event.StoreOptions) (*Store, error) {
 	if t := &o.Table; t.AfterSend == "delete" { // The value is never written, so programs may leave it out.
-		t.States.Sent = cmp.Or(t.States.Sent, string(relay.StateSent))
+		t.States.Sent = cmp.Or(t.States.Sent, string(event.StateSent))
 	}
 	return open(ctx, connect, o, func(s *Store) (bool, error) {
 		if reason := s.whyNotPlain(); reason != "" {
@@ -53,8 +53,8 @@ func OpenPlain(ctx context.Context, connect Connect, o relay.StoreOptions) (*Sto
 }
 
 // Describe reads the table's definition, and checks nothing else.
-func Describe(ctx context.Context, connect Connect, o relay.StoreOptions) (db.Catalog, error) {
-	o.Claim, o.ReadOnly = relay.ClaimSingle, true
+func Describe(ctx context.Context, connect Connect, o event.StoreOptions) (db.Catalog, error) {
+	o.Claim, o.ReadOnly = event.ClaimSingle, true
 	s, err := newStore(ctx, connect, o)
 	if err != nil {
 		return db.Catalog{}, err
@@ -64,9 +64,9 @@ func Describe(ctx context.Context, connect Connect, o relay.StoreOptions) (db.Ca
 }
 
 // open calls isMapped only if the table has the mapped columns.
-func open(ctx context.Context, connect Connect, o relay.StoreOptions, isMapped func(*Store) (bool, error)) (*Store, error) {
-	if o.Claim == relay.ClaimLanes && o.Lanes < 1 {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.lanes", Reason: fmt.Sprintf("must be at least 1, got %d", o.Lanes),
+func open(ctx context.Context, connect Connect, o event.StoreOptions, isMapped func(*Store) (bool, error)) (*Store, error) {
+	if o.Claim == event.ClaimLanes && o.Lanes < 1 {
+		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "relay.lanes", Reason: fmt.Sprintf("must be at least 1, got %d", o.Lanes),
 			Fix: "set it to the number of partitions of the control topic"}
 	}
 	s, err := newStore(ctx, connect, o)
@@ -108,9 +108,9 @@ func (s *Store) chooseLayout(ctx context.Context, always bool) (mapped bool, err
 	return always || mapped || s.former != "", err
 }
 
-// WithDefaults fills in what relay.StoreOptions promises.
-func WithDefaults(o relay.StoreOptions) relay.StoreOptions {
-	o.Name, o.Claim, o.OnDead = cmp.Or(o.Name, "outbox"), cmp.Or(o.Claim, relay.ClaimSingle), cmp.Or(o.OnDead, relay.OnDeadHold)
+// WithDefaults fills in what event.StoreOptions promises.
+func WithDefaults(o event.StoreOptions) event.StoreOptions {
+	o.Name, o.Claim, o.OnDead = cmp.Or(o.Name, "outbox"), cmp.Or(o.Claim, event.ClaimSingle), cmp.Or(o.OnDead, event.OnDeadHold)
 	o.ClaimTimeout = max(cmp.Or(max(o.ClaimTimeout, 0), time.Minute), time.Second)
 	o.StatementTimeout = cmp.Or(max(o.StatementTimeout, 0), 30*time.Second)
 	return o
@@ -127,7 +127,7 @@ func (s *Store) recoverStates(ctx context.Context) error {
 }
 
 // newStore connects. The store has the mapped layout until planPlain replaces it.
-func newStore(ctx context.Context, connect Connect, o relay.StoreOptions) (*Store, error) {
+func newStore(ctx context.Context, connect Connect, o event.StoreOptions) (*Store, error) {
 	o = WithDefaults(o)
 	driver, err := connect(ctx, o)
 	if err != nil {
@@ -158,7 +158,7 @@ func (s *Store) catalog() mapping.Catalog {
 func (s *Store) resolve(ctx context.Context) (err error) {
 	catalog := s.catalog()
 	catalog.Hidden = func(column string) error { // MySQL's catalog leaves out the columns that the user has no privilege on.
-		if err := s.checkReadable(ctx, []string{column}); relay.AsSetup(err) != nil {
+		if err := s.checkReadable(ctx, []string{column}); event.AsSetup(err) != nil {
 			return err
 		}
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -17,8 +17,8 @@ func TestOpen_ReportsAllProblemsAndCreatesNothing(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, "postgres")
 	d.exec("CREATE TABLE box (id UUID, status INT, done UUID)")
-	o := d.options(relay.Table{States: relay.States{New: "NEW", Sent: "1"}, Columns: relay.Columns{ID: "id", Payload: "id", Status: "status", SentAt: "done"}})
-	o.Claim = relay.ClaimRows
+	o := d.options(event.Table{States: event.States{New: "NEW", Sent: "1"}, Columns: event.Columns{ID: "id", Payload: "id", Status: "status", SentAt: "done"}})
+	o.Claim = event.ClaimRows
 	_, err := d.tryOpen(o)
 	for _, text := range []string{"relay.claim: rows", "outbox.states.new", "mapped as a time", "no unique index", "log tailing", "order_by: none"} {
 		require.ErrorContains(t, err, text)
@@ -47,13 +47,13 @@ func TestOpen_WarnsOfTiesAndMissingIndexes(t *testing.T) {
 func TestOpen_RefusesToDeleteAndResendHistory(t *testing.T) {
 	eachServer(t, []string{"sqlite"}, func(t *testing.T, d *database) {
 		d.exec("CREATE TABLE box (id CHAR(1) PRIMARY KEY, processed_on {time})", "INSERT INTO box VALUES ('a', {now})")
-		_, err := d.tryOpen(d.options(relay.Table{AfterSend: "delete", OrderBy: "id", Columns: relay.Columns{ID: "id", Payload: "id"}}))
+		_, err := d.tryOpen(d.options(event.Table{AfterSend: "delete", OrderBy: "id", Columns: event.Columns{ID: "id", Payload: "id"}}))
 		require.ErrorContains(t, err, `"processed_on" records as sent`)
 	})
 }
 
 // asReader returns the options for a new user who may only read the plain table.
-func (d *database) asReader() relay.StoreOptions {
+func (d *database) asReader() event.StoreOptions {
 	d.exec("CREATE USER "+d.name+d.pick(" PASSWORD", " IDENTIFIED BY", "")+" 'secret'", "GRANT SELECT ON box TO "+d.name,
 		d.pick("GRANT USAGE ON SCHEMA "+d.name+" TO "+d.name, "DO 0", ""))
 	d.t.Cleanup(func() { d.exec(d.pick("DROP OWNED BY "+d.name, "DO 0", ""), "DROP USER "+d.name) })
@@ -75,7 +75,7 @@ func TestOpen_NamesMissingPrivileges(t *testing.T) {
 		o.ReadOnly = true
 		s, err := d.tryOpen(o)
 		require.NoError(t, err)
-		require.Len(t, fetch(t, s, relay.Fetch{Limit: 1}).Events, 1)
+		require.Len(t, fetch(t, s, event.Fetch{Limit: 1}).Events, 1)
 
 		o.ReadOnly = false
 		_, err = d.tryOpen(o)
@@ -98,7 +98,7 @@ func TestRowSecurity_NeverPassesForAMissingRow(t *testing.T) {
 	d.exec(CompanionDDL(d.Engine, "box"), "GRANT ALL ON box, box_postrider TO "+d.name)
 	s, err := d.tryOpen(o)
 	require.NoError(t, err)
-	outs := outcomes(relay.StateSent, fetch(t, s, relay.Fetch{Limit: 1}).Events...)
+	outs := outcomes(event.StateSent, fetch(t, s, event.Fetch{Limit: 1}).Events...)
 
 	for _, step := range [][3]string{
 		{"ALTER TABLE box ENABLE ROW LEVEL SECURITY", "read every event", "read every event"},
@@ -115,9 +115,9 @@ func TestRowSecurity_NeverPassesForAMissingRow(t *testing.T) {
 func TestAcquire_BothLayoutsShareTheLocks(t *testing.T) {
 	eachServer(t, []string{"sqlite"}, func(t *testing.T, d *database) {
 		d.exec("CREATE TABLE box (id {serial}, body TEXT)")
-		o := d.options(relay.Table{AfterSend: "delete", Columns: relay.Columns{ID: "id", EventID: "id", Payload: "body"}})
-		o.Table.States = relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}
-		o.Claim, o.Lanes = relay.ClaimLanes, 4
+		o := d.options(event.Table{AfterSend: "delete", Columns: event.Columns{ID: "id", EventID: "id", Payload: "body"}})
+		o.Table.States = event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}
+		o.Claim, o.Lanes = event.ClaimLanes, 4
 		other, err := OpenPlain(t.Context(), Drivers.Connect, o)
 		require.NoError(t, err)
 		defer func() { _ = other.Close() }()
@@ -126,13 +126,13 @@ func TestAcquire_BothLayoutsShareTheLocks(t *testing.T) {
 		want, err := other.Identity(t.Context())
 		require.NoError(t, err)
 
-		for _, o.Claim = range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes} {
+		for _, o.Claim = range []event.ClaimMode{event.ClaimSingle, event.ClaimLanes} {
 			s, err := d.tryOpen(o)
 			require.NoError(t, err)
 			ctx, giveUp := context.WithCancel(t.Context())
 			_, err = s.Acquire(ctx, func(string) { giveUp() })
 			giveUp()
-			require.Equal(t, o.Claim == relay.ClaimLanes, err == nil, "%s: %v", o.Claim, err)
+			require.Equal(t, o.Claim == event.ClaimLanes, err == nil, "%s: %v", o.Claim, err)
 			identity, err := s.Identity(t.Context())
 			require.NoError(t, err)
 			require.Equal(t, want, identity)

@@ -7,26 +7,26 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // A planner likes to scan a small table. On MySQL, a mark that did so would wait for every uncommitted event.
 func TestSettle_DoesNotWaitForAWritersOpenTransaction(t *testing.T) {
 	t.Parallel()
 	const events = 40
-	deleting := func(id string) relay.Table {
-		return relay.Table{AfterSend: "delete", OrderBy: "id", Columns: relay.Columns{ID: id, Payload: "payload"}}
+	deleting := func(id string) event.Table {
+		return event.Table{AfterSend: "delete", OrderBy: "id", Columns: event.Columns{ID: id, Payload: "payload"}}
 	}
 	for name, c := range map[string]struct {
 		keys  string
-		table relay.Table
-		open  func(*database, relay.Table) *Store
+		table event.Table
+		open  func(*database, event.Table) *Store
 	}{
 		"delete by integer":    {"PRIMARY KEY (id)", deleting("id"), (*database).open},
 		"delete by text":       {"PRIMARY KEY (event_id)", deleting("event_id"), (*database).open},
 		"delete by unique key": {"PRIMARY KEY (id), UNIQUE (event_id)", deleting("event_id"), (*database).open},
-		"mapped mark":          {"PRIMARY KEY (id)", relay.Table{Columns: statusColumns, States: distinctStates}, (*database).open},
-		"plain mark":           {"PRIMARY KEY (id)", relay.Table{Columns: statusColumns, States: distinctStates}, (*database).openPlain},
+		"mapped mark":          {"PRIMARY KEY (id)", event.Table{Columns: statusColumns, States: distinctStates}, (*database).open},
+		"plain mark":           {"PRIMARY KEY (id)", event.Table{Columns: statusColumns, States: distinctStates}, (*database).openPlain},
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachServer(t, []string{"mysql", "mariadb"}, func(t *testing.T, d *database) {
@@ -54,12 +54,12 @@ func TestSettle_DoesNotWaitForAWritersOpenTransaction(t *testing.T) {
 				_, err = writer.Exec(insert(events + 1))
 				require.NoError(t, err)
 
-				read := fetch(t, s, relay.Fetch{Limit: 100}).Events
+				read := fetch(t, s, event.Fetch{Limit: 100}).Events
 				require.Len(t, read, events)
 				d.exec("DELETE FROM box WHERE id = 1 AND event_id = 'e1'") // The marks must also find out which row is gone.
-				_, err = s.Settle(t.Context(), outcomes(relay.StateSent, read...))
+				_, err = s.Settle(t.Context(), outcomes(event.StateSent, read...))
 				require.NoError(t, err)
-				require.Empty(t, fetch(t, s, relay.Fetch{Limit: 100}).Events)
+				require.Empty(t, fetch(t, s, event.Fetch{Limit: 100}).Events)
 			})
 		})
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
@@ -26,7 +26,7 @@ type plain struct {
 func (s *Store) planPlain(ctx context.Context, keepsPadding bool) error {
 	retryTime := s.column(s.m.Columns.NextRetryAt)
 	l := &Layout{Options: s.options, Lanes: s.lanes, Lookahead: &s.lookahead, Table: state.Table{Rule: s.rule, Columns: s.m.Columns, Values: s.states, SkipDead: s.skipsDead(),
-		ClaimsRows: s.options.Claim == relay.ClaimRows, NullableRetryTime: retryTime.Nullable, DefaultRetryTime: retryTime.Default != "", Backdated: s.backdated}}
+		ClaimsRows: s.options.Claim == event.ClaimRows, NullableRetryTime: retryTime.Nullable, DefaultRetryTime: retryTime.Default != "", Backdated: s.backdated}}
 	l.KeepsPadding = keepsPadding
 	plan, err := s.db.Plan(ctx, l)
 	if err != nil {
@@ -42,14 +42,14 @@ func (s *Store) planPlain(ctx context.Context, keepsPadding bool) error {
 }
 
 // Settle remembers the failures that a table without a status column cannot show.
-func (p *plain) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+func (p *plain) Settle(ctx context.Context, outs []event.Outcome) ([]event.RowID, error) {
 	lost, err := p.marker.Settle(ctx, outs)
 	if err != nil || p.layout.Columns.Status != "" {
 		return lost, err
 	}
 	storesRetryTime := slices.Contains(p.store.written(), p.layout.Columns.NextRetryAt)
 	for i := range outs {
-		if o := &outs[i]; o.State == relay.StateSent || !slices.Contains(lost, o.Row) { // A lost row may hold another event.
+		if o := &outs[i]; o.State == event.StateSent || !slices.Contains(lost, o.Row) { // A lost row may hold another event.
 			p.layout.Retries.Record(o, storesRetryTime)
 		}
 	}
@@ -59,10 +59,10 @@ func (p *plain) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 // Lost returns the rows of the outcomes that a mark has missed, except for those that are already sent as the outcome says:
 // the same call was made before, and its response did not arrive. With row claims, that would be another relay's mark.
 // find returns those of the rows that exist and meet a condition.
-func (l *Layout) Lost(is *state.Conditions, missed []relay.Outcome, find func(rows []relay.RowID, condition string) ([]relay.RowID, error)) ([]relay.RowID, error) {
-	var lost, sent []relay.RowID
+func (l *Layout) Lost(is *state.Conditions, missed []event.Outcome, find func(rows []event.RowID, condition string) ([]event.RowID, error)) ([]event.RowID, error) {
+	var lost, sent []event.RowID
 	for _, o := range missed {
-		if o.State == relay.StateSent && l.Options.Claim != relay.ClaimRows {
+		if o.State == event.StateSent && l.Options.Claim != event.ClaimRows {
 			sent = append(sent, o.Row)
 		} else {
 			lost = append(lost, o.Row)
@@ -76,7 +76,7 @@ func (l *Layout) Lost(is *state.Conditions, missed []relay.Outcome, find func(ro
 		return append(lost, remaining...), err
 	}
 	marked, err := find(sent, is.Sent)
-	return append(lost, slices.DeleteFunc(sent, func(row relay.RowID) bool { return slices.Contains(marked, row) })...), err
+	return append(lost, slices.DeleteFunc(sent, func(row event.RowID) bool { return slices.Contains(marked, row) })...), err
 }
 
 func (p *plain) describe(a *sqlstore.Admin) {
@@ -87,7 +87,7 @@ func (p *plain) describe(a *sqlstore.Admin) {
 
 func (p *plain) opaqueRows() bool { return false }
 
-func (p *plain) countUnknown(ctx context.Context) (relay.Count, error) {
+func (p *plain) countUnknown(ctx context.Context) (event.Count, error) {
 	return p.unknown.Count(ctx, p.store.SQL())
 }
 
@@ -99,7 +99,7 @@ func (p *plain) query(ctx context.Context, a *sqlstore.Admin, query string, args
 }
 
 // blockers asks in one statement, so that it cannot miss a row that changes from one blocking state to another.
-func (p *plain) blockers(ctx context.Context, limit int) ([]relay.Doubt, error) {
+func (p *plain) blockers(ctx context.Context, limit int) ([]event.Doubt, error) {
 	if p.layout.Columns.Status == "" {
 		return nil, nil
 	}
@@ -122,9 +122,9 @@ func (p *plain) blockers(ctx context.Context, limit int) ([]relay.Doubt, error) 
 			a.Row, a.Is.Name, a.Key, a.Micros(a.Columns.NextRetryAt), a.Now, created, search.From, b.Condition, a.Is.Claimed, search.Filter, search.Order, limit))
 	}
 	rows, err := p.query(ctx, a, fmt.Sprintf("%s ORDER BY 1 LIMIT %d", strings.Join(parts, " UNION ALL "), limit))
-	var doubts []relay.Doubt
+	var doubts []event.Doubt
 	for _, r := range rows {
-		e := relay.Event{Row: relay.RowID(r[0].String), State: relay.State(r[1].String), CreatedAt: r.Time(4)}
+		e := event.Event{Row: event.RowID(r[0].String), State: event.State(r[1].String), CreatedAt: r.Time(4)}
 		if r[2].Valid {
 			e.Key = &r[2].String
 		}
@@ -136,7 +136,7 @@ func (p *plain) blockers(ctx context.Context, limit int) ([]relay.Doubt, error) 
 	return doubts, err
 }
 
-func (p *plain) find(ctx context.Context, rows []relay.RowID, withEventIDs bool) (map[relay.RowID]*relay.Event, error) {
+func (p *plain) find(ctx context.Context, rows []event.RowID, withEventIDs bool) (map[event.RowID]*event.Event, error) {
 	a, ids := p.store.SQL(), make([]string, len(rows))
 	for i, row := range rows {
 		if ids[i] = string(row); !db.IsInteger(ids[i]) {
@@ -147,7 +147,7 @@ func (p *plain) find(ctx context.Context, rows []relay.RowID, withEventIDs bool)
 	if withEventIDs {
 		identity = a.EventID + ", " + a.Tag
 	}
-	found := make(map[relay.RowID]*relay.Event, len(rows))
+	found := make(map[event.RowID]*event.Event, len(rows))
 	for part := range slices.Chunk(ids, idsPerStatement) {
 		where, args := a.LookUp(part)
 		result, err := p.query(ctx, a, fmt.Sprintf("SELECT %s, %s, %s FROM %s WHERE %s", a.Row, a.Is.Name, identity, cmp.Or(a.IDSource, a.Table), where), args...)
@@ -155,7 +155,7 @@ func (p *plain) find(ctx context.Context, rows []relay.RowID, withEventIDs bool)
 			return nil, err
 		}
 		for _, r := range result {
-			e := &relay.Event{Row: relay.RowID(r[0].String), State: relay.State(r[1].String), ID: r[2].String, Tag: r[3].String}
+			e := &event.Event{Row: event.RowID(r[0].String), State: event.State(r[1].String), ID: r[2].String, Tag: r[3].String}
 			if a.Columns.Status == "" {
 				e.State = p.layout.Retries.State(e.Row)
 			}

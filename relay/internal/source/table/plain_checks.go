@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -63,8 +63,8 @@ func (s *Store) checkMarkable(ctx context.Context) (keepsPadding bool, err error
 }
 
 func isDenied(err error) bool {
-	setup := relay.AsSetup(err)
-	return setup != nil && setup.Kind == relay.SetupPermission
+	setup := event.AsSetup(err)
+	return setup != nil && setup.Kind == event.SetupPermission
 }
 
 // checkPlainStates requires the status column to accept each value that the relay writes, and forgets the others that
@@ -74,16 +74,16 @@ func (s *Store) checkPlainStates(ctx context.Context) (problems error) {
 	if status == "" {
 		return nil
 	}
-	for _, name := range []relay.State{relay.StateNew, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead} {
+	for _, name := range []event.State{event.StateNew, event.StateSending, event.StateSent, event.StateFailed, event.StateDead} {
 		key, value := "states."+strings.ToLower(string(name)), state.Word(s.states, name)
 		err := s.usage("has no status value for "+string(name)+" rows", "set outbox."+key+" to the table's own value")
 		if value != "" {
 			err = s.checkValue(ctx, key, status, []mapping.Value{{Text: value}})
 		}
-		switch rejected := relay.AsSetup(err) != nil; {
-		case rejected && name == relay.StateSent && s.deletes():
+		switch rejected := event.AsSetup(err) != nil; {
+		case rejected && name == event.StateSent && s.deletes():
 			s.states.Sent = ""
-		case rejected && name == relay.StateSending && s.options.Claim != relay.ClaimRows:
+		case rejected && name == event.StateSending && s.options.Claim != event.ClaimRows:
 			s.states.Sending = ""
 		default:
 			problems = preflight.Join(problems, err)
@@ -96,7 +96,7 @@ func (s *Store) checkPlainMode(ctx context.Context) error {
 	switch err := s.checkMarker(ctx); {
 	case err != nil:
 		return err
-	case s.m.Columns.Status == "" && s.options.Claim == relay.ClaimRows:
+	case s.m.Columns.Status == "" && s.options.Claim == event.ClaimRows:
 		return s.usage("has no status column to write a claim to", "set relay.claim: lanes")
 	case s.m.Columns.Status == "":
 		s.diagnoses.Note("table " + s.Table + " has no status column: failed and dead events are remembered only while the relay runs, " +

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
 // Refusals is Store.Refusals for a table that a relay does not poll, or cannot open yet. It reads only the catalog.
-func Refusals(ctx context.Context, connect Connect, o relay.StoreOptions) ([]preflight.Refusal, error) {
+func Refusals(ctx context.Context, connect Connect, o event.StoreOptions) ([]preflight.Refusal, error) {
 	claim := o.Claim
 	s, err := newUnmarked(ctx, connect, o)
 	if err != nil {
@@ -30,7 +30,7 @@ func Refusals(ctx context.Context, connect Connect, o relay.StoreOptions) ([]pre
 // Refusals returns what the catalog shows to be wrong with the mapping. It reads no row, so a backlog cannot stop a relay.
 func (s *Store) Refusals(ctx context.Context) (found []preflight.Refusal, err error) {
 	add := func(id string, always bool, reason string, remedies ...string) {
-		found = append(found, preflight.Refusal{ID: id, Always: always, Err: relay.AsSetup(s.usage(reason, strings.Join(remedies, "\n")))})
+		found = append(found, preflight.Refusal{ID: id, Always: always, Err: event.AsSetup(s.usage(reason, strings.Join(remedies, "\n")))})
 	}
 	if s.catalog().IsModulith() && mapping.IgnoresListeners(s.m.Table) {
 		add(preflight.EveryListener, true, mapping.ListenersCause, mapping.ListenersFix)
@@ -65,7 +65,7 @@ func (s *Store) Refusals(ctx context.Context) (found []preflight.Refusal, err er
 // unrecordedOrder says how the default order column can reorder a key's events, or returns "".
 func (s *Store) unrecordedOrder(c db.Column) string {
 	switch {
-	case len(s.m.OrderBy) > 0, s.options.Claim == relay.ClaimRows: // Claiming rows promises no order, and allows no order_by.
+	case len(s.m.OrderBy) > 0, s.options.Claim == event.ClaimRows: // Claiming rows promises no order, and allows no order_by.
 		return ""
 	case s.RowIDs && (!s.integerID() || !s.beyondBasic() && !s.companionOptional()): // SQLite's rowid breaks ties, and orders a plain table.
 		return ""

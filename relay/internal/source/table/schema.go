@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
 // IsBasic reports whether the live table has plain columns, one value for each state, and a single integer that
 // identifies its rows. SQLite's rowid counts as one.
-func IsBasic(ctx context.Context, connect Connect, o relay.StoreOptions) (bool, error) {
+func IsBasic(ctx context.Context, connect Connect, o event.StoreOptions) (bool, error) {
 	s, err := newStore(ctx, connect, o)
 	if err != nil {
 		return false, err
@@ -30,13 +30,13 @@ func IsBasic(ctx context.Context, connect Connect, o relay.StoreOptions) (bool, 
 }
 
 // MissingCompanion returns the name of the companion table if relays need it and it does not exist.
-func MissingCompanion(ctx context.Context, connect Connect, o relay.StoreOptions) ([]string, error) {
+func MissingCompanion(ctx context.Context, connect Connect, o event.StoreOptions) ([]string, error) {
 	return missingCompanion(ctx, connect, o, func(s *Store) (bool, error) { return s.wantsCompanion(ctx) })
 }
 
 // CreateCompanion creates the companion table if relays would use it, and returns its name if it was missing.
 // It may run concurrently.
-func CreateCompanion(ctx context.Context, connect Connect, o relay.StoreOptions) ([]string, error) {
+func CreateCompanion(ctx context.Context, connect Connect, o event.StoreOptions) ([]string, error) {
 	return missingCompanion(ctx, connect, o, func(s *Store) (bool, error) {
 		if wanted, err := s.wantsCompanion(ctx); err != nil || !wanted && !s.companionOptional() {
 			return false, err
@@ -45,17 +45,17 @@ func CreateCompanion(ctx context.Context, connect Connect, o relay.StoreOptions)
 		if err := s.findCompanion(ctx); err != nil || s.hasCompanion {
 			return true, err
 		}
-		return false, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + s.companion, Err: failure,
+		return false, &event.SetupError{Kind: event.SetupPermission, Thing: "table " + s.companion, Err: failure,
 			Reason: fmt.Sprintf("cannot be created: %v", failure), Fix: "use a user who may create tables, or pass on the output of: postrider schema print"}
 	})
 }
 
 // missingCompanion checks the mapping first, so that a mistyped one leaves nothing behind. If the companion is
 // missing, it returns the name when report says so.
-func missingCompanion(ctx context.Context, connect Connect, o relay.StoreOptions, report func(*Store) (bool, error)) ([]string, error) {
+func missingCompanion(ctx context.Context, connect Connect, o event.StoreOptions, report func(*Store) (bool, error)) ([]string, error) {
 	s, err := newStore(ctx, connect, o)
 	if missing, ok := errors.AsType[*db.MissingError](err); ok { // The usual remedy is this very command.
-		relay.AsSetup(err).Fix = missing.Fix("create it with the application's migrations")
+		event.AsSetup(err).Fix = missing.Fix("create it with the application's migrations")
 	}
 	if err != nil {
 		return nil, err

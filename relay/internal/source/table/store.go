@@ -13,8 +13,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/diagnosis"
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
@@ -22,7 +21,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
-var _ relay.LaneStore = (*Store)(nil)
+var _ event.LaneStore = (*Store)(nil)
 
 // Store is an outbox table. Each database's public Store embeds it, so its exported methods are permanent.
 type Store struct {
@@ -32,9 +31,9 @@ type Store struct {
 	plan    Plan
 	lanes   *Lanes
 	claims  *sqlstore.Claims
-	options relay.StoreOptions
+	options event.StoreOptions
 	m       *mapping.Mapping
-	states  relay.States // as configured, without an unused value that the column cannot hold
+	states  event.States // as configured, without an unused value that the column cannot hold
 	// rule and backdated are those of state.Table.
 	rule      schedule.Rule
 	backdated bool
@@ -56,7 +55,7 @@ type Store struct {
 	rematched    bool   // storedIDs covers a change of the id columns
 
 	former     string // the companion from before the table was renamed, if it holds formerRows
-	formerRows []relay.RowID
+	formerRows []event.RowID
 
 	diagnoses diagnosis.List
 }
@@ -64,24 +63,24 @@ type Store struct {
 // layout is what differs between plain and mapped tables, apart from the Plan.
 type layout interface {
 	// blockers implements Doubts.
-	blockers(ctx context.Context, limit int) ([]relay.Doubt, error)
+	blockers(ctx context.Context, limit int) ([]event.Doubt, error)
 	// find returns the state of those rows that exist.
-	find(ctx context.Context, ids []relay.RowID, withEventIDs bool) (map[relay.RowID]*relay.Event, error)
+	find(ctx context.Context, ids []event.RowID, withEventIDs bool) (map[event.RowID]*event.Event, error)
 	// stillDue returns the kinds of those delayed events that their rows still hold, and that the locking clause does not skip.
-	stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]schedule.Kind, error)
+	stillDue(ctx context.Context, evs []*event.Event, lock string) (map[event.RowID]schedule.Kind, error)
 	describe(*sqlstore.Admin)
-	countUnknown(context.Context) (relay.Count, error)
+	countUnknown(context.Context) (event.Count, error)
 	opaqueRows() bool
 }
 
-// Fetch implements relay.Store.
-func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+// Fetch implements event.Store.
+func (s *Store) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	got, _, err := FetchWithShortDelays(ctx, s, f)
 	return got, err
 }
 
 // FetchWithShortDelays is Store.Fetch, and also returns the due times of the events of the kind schedule.Short.
-func FetchWithShortDelays(ctx context.Context, s *Store, f relay.Fetch) (got relay.Fetched, short map[relay.RowID]time.Time, err error) {
+func FetchWithShortDelays(ctx context.Context, s *Store, f event.Fetch) (got event.Fetched, short map[event.RowID]time.Time, err error) {
 	f, _ = s.held.Begin(f)
 	if f.Limit = max(f.Limit, 1); s.lanes.none() {
 		return s.held.End(got), nil, nil
@@ -99,8 +98,8 @@ func FetchWithShortDelays(ctx context.Context, s *Store, f relay.Fetch) (got rel
 	return s.held.End(got), short, nil
 }
 
-// Settle implements relay.Store.
-func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.RowID, err error) {
+// Settle implements event.Store.
+func (s *Store) Settle(ctx context.Context, outs []event.Outcome) (lost []event.RowID, err error) {
 	return s.plan.Marker.Settle(ctx, outs)
 }
 
@@ -108,7 +107,7 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.
 func (s *Store) Rescan(ctx context.Context) error { return s.plan.Scanner.Rescan(ctx) }
 
 // Unclaimed tells the relay which due rows could not be claimed. Later rows of their keys wait.
-func (s *Store) Unclaimed() []markerr.Unclaimed { return append(s.claims.List(), s.held.List()...) }
+func (s *Store) Unclaimed() []event.Unclaimed { return append(s.claims.List(), s.held.List()...) }
 
 // SweepFound counts the new rows below PostgreSQL's cursor that only the slow sweep has found. Rows that an operator
 // makes new by SQL are among them, and any other is a bug.
@@ -128,7 +127,7 @@ func (s *Store) Warnings() []string { return s.diagnoses.Warnings() }
 // Diagnoses has the notices and the warnings as values, for postrider doctor. It is not for use by applications.
 func (s *Store) Diagnoses() diagnosis.List { return s.diagnoses }
 
-// Acquire implements relay.Store.
+// Acquire implements event.Store.
 func (s *Store) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
 	return s.db.Acquire(ctx, standby)
 }
@@ -145,12 +144,12 @@ func (s *Store) SingleWriter() bool { return s.sql.Traits().Embedded }
 // OpaqueRows reports whether row ids say nothing about order, even if they are numbers.
 func (s *Store) OpaqueRows() bool { return s.layout.opaqueRows() }
 
-// Close implements relay.Store.
+// Close implements event.Store.
 func (s *Store) Close() error { return s.db.Close() }
 
 func (s *Store) integerID() bool { return len(s.m.ID) == 1 && s.kind(s.m.ID[0]) == db.KindInteger }
 
-func (s *Store) skipsDead() bool { return s.options.OnDead == relay.OnDeadSkip }
+func (s *Store) skipsDead() bool { return s.options.OnDead == event.OnDeadSkip }
 
 func (s *Store) deletes() bool { return s.options.Table.AfterSend == "delete" }
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestRowIDs_OfAnyTypeAreFailedAndMarked(t *testing.T) {
@@ -32,11 +32,11 @@ func TestRowIDs_OfAnyTypeAreFailedAndMarked(t *testing.T) {
 					d.exec(fmt.Sprintf("INSERT INTO box VALUES (%s, 1, %d, NULL)", id, n))
 					want = append(want, fmt.Sprint(n))
 				}
-				s := d.open(relay.Table{OrderBy: "n", Columns: relay.Columns{ID: key, EventID: "n", Payload: "n", SentAt: "done"}})
-				settle(t, s, relay.StateFailed, fetch(t, s, relay.Fetch{Limit: 99}).Events...)
+				s := d.open(event.Table{OrderBy: "n", Columns: event.Columns{ID: key, EventID: "n", Payload: "n", SentAt: "done"}})
+				settle(t, s, event.StateFailed, fetch(t, s, event.Fetch{Limit: 99}).Events...)
 				require.Empty(t, drain(t, s), idType)
 				d.exec("UPDATE box_postrider SET next_retry_at = 0")
-				settle(t, s, relay.StateSent, fetch(t, s, relay.Fetch{Limit: 1}).Events...)
+				settle(t, s, event.StateSent, fetch(t, s, event.Fetch{Limit: 1}).Events...)
 				require.Equal(t, strings.Join(want[1:], " "), strings.Join(drain(t, s), " "), "%s (%s)", idType, key)
 				require.Zero(t, d.count("box WHERE done IS NULL")+d.count("box_postrider"), idType)
 				require.NoError(t, s.Close())
@@ -50,25 +50,25 @@ func TestMarkers_OfAnyTypeSelectOnlyUnsentRows(t *testing.T) {
 		d.exec(d.pick("CREATE TYPE mood AS ENUM ('todo', 'done')", "DO 0", "SELECT 0"))
 		for _, c := range []struct {
 			columnType, unsent, sent string
-			states                   relay.States // empty for a time
+			states                   event.States // empty for a time
 			written                  string       // a pattern
 		}{
-			{"BOOLEAN", "FALSE", "TRUE", relay.States{New: "false", Sent: "true"}, "^(1|true)$"},
-			{"BIT(1)", d.pick("B'0'", "0", "0"), d.pick("B'1'", "1", "1"), relay.States{New: "false", Sent: "true"}, "^1$"},
-			{"SMALLINT", "NULL", "-1", relay.States{New: "0, NULL", Sending: "SENDING", Sent: "-1"}, "^-1$"},
-			{d.pick("mood", "ENUM('todo', 'done')", "TEXT"), "'todo'", "'done'", relay.States{New: "todo", Sending: "SENDING", Sent: "done"}, "^done$"},
-			{"TIMESTAMP NULL", "NULL", "'2026-01-05 10:00:00'", relay.States{}, `^2\d{3}-\d\d-\d\d \d`},
-			{"{time}", "'0001-01-01 00:00:00'", "'2026-01-05 10:00:00'", relay.States{}, `^2\d{3}-`},
-			{"INT NOT NULL", "0", "1767607200", relay.States{}, `^\d{10}$`},
-			{"BIGINT", "NULL", "1767607200000", relay.States{}, `^\d{13}$`},
-			{"BIGINT", "NULL", "1767607200000000000", relay.States{}, `^\d{19}$`},
-			{"VARCHAR(30)", "''", "'2026-01-05T10:00:00Z'", relay.States{}, `^2.{9}T.{12}Z$`},
-			{"VARCHAR(30)", "NULL", "'2026-01-05 10:00:00'", relay.States{}, `^2.{9} \d\d:`},
+			{"BOOLEAN", "FALSE", "TRUE", event.States{New: "false", Sent: "true"}, "^(1|true)$"},
+			{"BIT(1)", d.pick("B'0'", "0", "0"), d.pick("B'1'", "1", "1"), event.States{New: "false", Sent: "true"}, "^1$"},
+			{"SMALLINT", "NULL", "-1", event.States{New: "0, NULL", Sending: "SENDING", Sent: "-1"}, "^-1$"},
+			{d.pick("mood", "ENUM('todo', 'done')", "TEXT"), "'todo'", "'done'", event.States{New: "todo", Sending: "SENDING", Sent: "done"}, "^done$"},
+			{"TIMESTAMP NULL", "NULL", "'2026-01-05 10:00:00'", event.States{}, `^2\d{3}-\d\d-\d\d \d`},
+			{"{time}", "'0001-01-01 00:00:00'", "'2026-01-05 10:00:00'", event.States{}, `^2\d{3}-`},
+			{"INT NOT NULL", "0", "1767607200", event.States{}, `^\d{10}$`},
+			{"BIGINT", "NULL", "1767607200000", event.States{}, `^\d{13}$`},
+			{"BIGINT", "NULL", "1767607200000000000", event.States{}, `^\d{19}$`},
+			{"VARCHAR(30)", "''", "'2026-01-05T10:00:00Z'", event.States{}, `^2.{9}T.{12}Z$`},
+			{"VARCHAR(30)", "NULL", "'2026-01-05 10:00:00'", event.States{}, `^2.{9} \d\d:`},
 		} {
 			d.exec("DROP TABLE IF EXISTS box", "CREATE TABLE box (id CHAR(5) PRIMARY KEY, owner INT, mark "+c.columnType+", expires {time})",
 				fmt.Sprintf("INSERT INTO box VALUES ('old', 1, %s, NULL), ('new', 1, %s, NULL), ('other', 2, %[2]s, NULL)", c.sent, c.unsent))
-			table := relay.Table{OrderBy: "id", States: c.states, Where: `{"owner":["1"]}`, OnSent: `{"expires":["now + 24h"]}`,
-				Columns: relay.Columns{ID: "id", Payload: "id", Status: "mark"}}
+			table := event.Table{OrderBy: "id", States: c.states, Where: `{"owner":["1"]}`, OnSent: `{"expires":["now + 24h"]}`,
+				Columns: event.Columns{ID: "id", Payload: "id", Status: "mark"}}
 			clock, ahead := "expires", 24*time.Hour
 			if c.states.New == "" {
 				table.Columns.Status, table.Columns.SentAt, clock, ahead = "", "mark", "mark", 0

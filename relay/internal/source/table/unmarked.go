@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -18,7 +18,7 @@ import (
 type Unmarked struct{ s *Store }
 
 // OpenUnmarked connects and resolves the mapping. It needs only the SELECT privilege.
-func OpenUnmarked(ctx context.Context, connect Connect, o relay.StoreOptions) (_ *Unmarked, err error) {
+func OpenUnmarked(ctx context.Context, connect Connect, o event.StoreOptions) (_ *Unmarked, err error) {
 	s, err := newUnmarked(ctx, connect, o)
 	if err != nil {
 		return nil, err
@@ -39,10 +39,10 @@ func OpenUnmarked(ctx context.Context, connect Connect, o relay.StoreOptions) (_
 }
 
 // newUnmarked is newStore for a table that may lack the columns which only a polling relay writes.
-func newUnmarked(ctx context.Context, connect Connect, o relay.StoreOptions) (*Store, error) {
+func newUnmarked(ctx context.Context, connect Connect, o event.StoreOptions) (*Store, error) {
 	c := &o.Table.Columns
 	mapping.MakeOptional(&c.RetryCount, &c.NextRetryAt, &c.LastError, &c.UpdatedAt, &c.SentAt, &c.KafkaTopic, &c.KafkaPartition, &c.KafkaOffset)
-	o.ReadOnly, o.Claim = true, relay.ClaimSingle
+	o.ReadOnly, o.Claim = true, event.ClaimSingle
 	return newStore(ctx, connect, o)
 }
 
@@ -53,7 +53,7 @@ func (s *Store) learnColumns(ctx context.Context) error {
 		if c.Status == "" {
 			break
 		}
-		if err := s.checkValue(ctx, "", c.Status, mapping.Single(*state)); relay.AsSetup(err) != nil {
+		if err := s.checkValue(ctx, "", c.Status, mapping.Single(*state)); event.AsSetup(err) != nil {
 			*state = ""
 		} else if err != nil {
 			return err
@@ -107,26 +107,26 @@ func (a allSent) Shape() sqlstore.Shape {
 	return shape
 }
 
-func (a allSent) State(state relay.State) string {
-	if state == relay.StateSent {
+func (a allSent) State(state event.State) string {
+	if state == event.StateSent {
 		return a.selected()
 	}
 	return "FALSE"
 }
 
-func (a allSent) Read(ctx context.Context, where string, payloads bool) ([]relay.EventRow, error) {
+func (a allSent) Read(ctx context.Context, where string, payloads bool) ([]event.EventRow, error) {
 	rows, err := a.adminTable.Read(ctx, where, payloads)
 	for i := range rows {
-		rows[i].State = relay.StateSent
+		rows[i].State = event.StateSent
 	}
 	return rows, err
 }
 
 // Identify returns the row id, event id, creation time and state of those rows that exist. The state may be
 // StateDiscarded.
-func (u *Unmarked) Identify(ctx context.Context, ids []string) (events []*relay.Event, err error) {
+func (u *Unmarked) Identify(ctx context.Context, ids []string) (events []*event.Event, err error) {
 	err = u.s.eachRow(ctx, asRowIDs(ids), []mapping.Field{mapping.EventID}, func(r *row) {
-		events = append(events, &relay.Event{Row: r.Row, ID: r.ID, CreatedAt: r.CreatedAt, State: r.State})
+		events = append(events, &event.Event{Row: r.Row, ID: r.ID, CreatedAt: r.CreatedAt, State: r.State})
 	})
 	return events, err
 }
@@ -144,20 +144,20 @@ func (u *Unmarked) MarkSent(ctx context.Context, ids []string) (int64, error) {
 	for _, receipt := range []string{c.KafkaTopic, c.KafkaPartition, c.KafkaOffset} {
 		delete(sets, receipt)
 	}
-	return u.write(ctx, "UPDATE", ids, func(rows []relay.RowID) string { return s.update(rows, sets, u.Unsent()) })
+	return u.write(ctx, "UPDATE", ids, func(rows []event.RowID) string { return s.update(rows, sets, u.Unsent()) })
 }
 
 // Delete deletes rows and returns their number. The caller has checked for cascades.
 func (u *Unmarked) Delete(ctx context.Context, ids []string) (int64, error) {
-	return u.write(ctx, "DELETE", ids, func(rows []relay.RowID) string { return u.s.delete(rows, u.s.selected()) })
+	return u.write(ctx, "DELETE", ids, func(rows []event.RowID) string { return u.s.delete(rows, u.s.selected()) })
 }
 
-func (u *Unmarked) write(ctx context.Context, privilege string, ids []string, statement func([]relay.RowID) string) (total int64, err error) {
+func (u *Unmarked) write(ctx context.Context, privilege string, ids []string, statement func([]event.RowID) string) (total int64, err error) {
 	s := u.s
 	for part := range slices.Chunk(asRowIDs(ids), s.rowsPerStatement()) {
 		n, err := s.db.Write(ctx, statement(part))
 		if s.db.Denied(err) || err != nil && s.db.SQL().SQLState(err) == "42501" {
-			return total, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + s.Table, Err: err,
+			return total, &event.SetupError{Kind: event.SetupPermission, Thing: "table " + s.Table, Err: err,
 				Reason: "this user lacks the " + privilege + " privilege", Fix: fmt.Sprintf("GRANT %s ON %s TO %s", privilege, s.Table, s.User)}
 		} else if err != nil {
 			return total, fmt.Errorf("%s on %s: %w", privilege, s.Table, err)
@@ -168,7 +168,7 @@ func (u *Unmarked) write(ctx context.Context, privilege string, ids []string, st
 }
 
 // AboutCompanion reports whether an error concerns the companion table rather than the outbox table.
-func AboutCompanion(err *relay.SetupError) bool {
+func AboutCompanion(err *event.SetupError) bool {
 	return strings.HasSuffix(strings.TrimRight(err.Thing, "\"`"), "_postrider")
 }
 

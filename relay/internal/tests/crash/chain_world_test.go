@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // The parts of a chain.
@@ -38,7 +38,7 @@ func newChain(t testing.TB, s server) *chain {
 	t.Helper()
 	set := settings{
 		prune: true,
-		claim: relay.ClaimLanes, delivery: exactlyOnce, relays: chainRelays, batch: 20, partitions: 3, shutdownTimeout: 5 * time.Second,
+		claim: event.ClaimLanes, delivery: exactlyOnce, relays: chainRelays, batch: 20, partitions: 3, shutdownTimeout: 5 * time.Second,
 		env: []string{"POSTRIDER_RELAY_RETRY_MAX_ATTEMPTS=2"}, // an outage that counted as an attempt would soon be seen (case P08)
 	}
 	c := &chain{world: sharedWorld(t, s, set)}

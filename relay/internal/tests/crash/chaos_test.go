@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -24,7 +24,7 @@ import (
 // chaosRun is one database under torment.
 type chaosRun struct {
 	server server
-	claim  relay.ClaimMode
+	claim  event.ClaimMode
 	relays int
 	// standbys leaves relay.min_active at its default, so that all lanes move together.
 	standbys bool
@@ -33,18 +33,18 @@ type chaosRun struct {
 func (c chaosRun) name() string { return c.server.name + "-" + string(c.claim) }
 
 var chaosRuns = []chaosRun{
-	{postgres, relay.ClaimSingle, 2, false},
-	{postgres, relay.ClaimLanes, 3, false},
-	{mysqlServer, relay.ClaimLanes, 3, false},
-	{mariadb, relay.ClaimLanes, 3, false},
-	{postgres, relay.ClaimRows, 3, false},
-	{mariadb, relay.ClaimRows, 3, false},
-	{mysqlServer, relay.ClaimSingle, 2, false},
-	{mysqlServer, relay.ClaimRows, 3, false},
-	{mariadb, relay.ClaimSingle, 2, false},
-	{postgresNewest, relay.ClaimSingle, 2, false},
-	{postgresNewest, relay.ClaimRows, 3, false},
-	{postgresNewest, relay.ClaimLanes, 3, true},
+	{postgres, event.ClaimSingle, 2, false},
+	{postgres, event.ClaimLanes, 3, false},
+	{mysqlServer, event.ClaimLanes, 3, false},
+	{mariadb, event.ClaimLanes, 3, false},
+	{postgres, event.ClaimRows, 3, false},
+	{mariadb, event.ClaimRows, 3, false},
+	{mysqlServer, event.ClaimSingle, 2, false},
+	{mysqlServer, event.ClaimRows, 3, false},
+	{mariadb, event.ClaimSingle, 2, false},
+	{postgresNewest, event.ClaimSingle, 2, false},
+	{postgresNewest, event.ClaimRows, 3, false},
+	{postgresNewest, event.ClaimLanes, 3, true},
 }
 
 // TestChaos torments relays, Kafka and databases while services write, heals everything, and compares
@@ -108,7 +108,7 @@ func chaosSettings(c chaosRun) settings {
 		// An outage that counted as an attempt would soon be seen as a dead event (case P08).
 		env: []string{"POSTRIDER_RELAY_RETRY_MAX_ATTEMPTS=2"},
 	}
-	if c.claim == relay.ClaimLanes {
+	if c.claim == event.ClaimLanes {
 		s.delivery = exactlyOnce
 	}
 	if c.standbys {
@@ -128,12 +128,12 @@ func torment(t *testing.T, s *servers, c chaosRun, seed uint64, long time.Durati
 	// Each relay reaches the database at an address of its own. One that Kafka does not know yet would look like a copy's
 	// once the server has restarted. A relay is ready before it has recorded its address, so wait until it is relaying.
 	for i, r := range w.relays {
-		if r.start(t); i == 0 || c.claim != relay.ClaimSingle {
+		if r.start(t); i == 0 || c.claim != event.ClaimSingle {
 			eventually(t, time.Minute, func() bool { return r.said("relaying") > 0 },
 				func() string { return r.name + " is not relaying:\n" + r.tail(10) })
 		}
 	}
-	if c.claim == relay.ClaimLanes && !c.standbys {
+	if c.claim == event.ClaimLanes && !c.standbys {
 		w.shared(t)
 	}
 	tr := newTraffic(t, w.db, w.types...)
@@ -154,10 +154,10 @@ func torment(t *testing.T, s *servers, c chaosRun, seed uint64, long time.Durati
 	drain := w.drained(t, 90*time.Second)
 	w.terminated(t)
 	doubles := m.allowed()
-	if c.claim == relay.ClaimLanes {
+	if c.claim == event.ClaimLanes {
 		doubles = 0
 	}
-	report := w.check(t, tr.attempts, crashtest.Rules{Ordered: c.claim != relay.ClaimRows, MaxDoubles: doubles})
+	report := w.check(t, tr.attempts, crashtest.Rules{Ordered: c.claim != event.ClaimRows, MaxDoubles: doubles})
 	t.Logf("seed %d, %d faults in %s, drained %s after the last: %s (doubles allowed: %d)",
 		seed, m.struck.Load(), stopped.Sub(began).Round(time.Second), drain.Round(10*time.Millisecond), report, doubles)
 	require.Empty(t, report.Findings)

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
@@ -21,7 +21,7 @@ import (
 // in front of Kafka.
 func claimWorld(t *testing.T, s server, set settings) (w *world, first, second *process) {
 	t.Helper()
-	set.claim, set.relays, set.shutdownTimeout = relay.ClaimRows, 2, time.Second
+	set.claim, set.relays, set.shutdownTimeout = event.ClaimRows, 2, time.Second
 	w = sharedWorld(t, s, set)
 	first, second = w.relays[0], w.relays[1]
 	first.start(t)
@@ -164,7 +164,7 @@ func TestCase_C10_NoTransactionAcrossASend(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, s server) {
 		// No claim expires meanwhile, however slow the machine.
-		w := sharedWorld(t, s, settings{claim: relay.ClaimRows, relays: 2, batch: 10, claimTimeout: 5 * time.Minute})
+		w := sharedWorld(t, s, settings{claim: event.ClaimRows, relays: 2, batch: 10, claimTimeout: 5 * time.Minute})
 		w.neverAcross(t)
 	})
 	sharing(t, 2, func(t *testing.T, w *world) {
@@ -179,7 +179,7 @@ func (w *world) neverAcross(t *testing.T) {
 	t.Helper()
 	w.start(t)
 	w.ready(t)
-	if w.settings.claim == relay.ClaimLanes {
+	if w.settings.claim == event.ClaimLanes {
 		w.shared(t) // lanes that move wait for what is in flight
 	}
 	stuck, flowing := w.types[0], w.types[1]

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
@@ -67,7 +67,7 @@ func TestCluster(t *testing.T) {
 			s.must(t, "up", "kafka-cluster") // whatever the last case left
 			w := newWorld(t, postgres, db, s.addr[clusterVariable], settings{
 				prune: true,
-				claim: relay.ClaimLanes, relays: 2, delivery: c.delivery, batch: 20, partitions: 4,
+				claim: event.ClaimLanes, relays: 2, delivery: c.delivery, batch: 20, partitions: 4,
 				env: []string{"POSTRIDER_RELAY_RETRY_MAX_ATTEMPTS=2"},
 			})
 			w.start(t)

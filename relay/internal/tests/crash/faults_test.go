@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // fault is one blow. What it hits and how long it lasts is drawn before anything runs, so that a seed
@@ -191,7 +191,7 @@ func (m *tormentor) kafkaSilent(d time.Duration) { m.silent.Store(time.Now().Add
 // allowed is how many records may stand twice. With claims each sending after the first needs another
 // claim, and relays say how many they took over or gave back with an unknown fate.
 func (m *tormentor) allowed() int {
-	if m.settings.claim != relay.ClaimRows {
+	if m.settings.claim != event.ClaimRows {
 		return int(m.debt.Load())
 	}
 	n := 0

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
@@ -22,7 +22,7 @@ var fleetSection = section{
 
 // kind is how a fleet is configured.
 type kind struct {
-	claim    relay.ClaimMode
+	claim    event.ClaimMode
 	delivery string
 }
 
@@ -36,15 +36,15 @@ func (k kind) env() []string {
 // differ in delivery; a relay of another claim mode waits until the last of those that are at work is gone.
 func TestFleet_Deploy(t *testing.T) {
 	t.Parallel()
-	for _, from := range []kind{{relay.ClaimLanes, atLeastOnce}, {relay.ClaimSingle, atLeastOnce}, {relay.ClaimRows, atLeastOnce}} {
-		to := kind{relay.ClaimLanes, exactlyOnce}
+	for _, from := range []kind{{event.ClaimLanes, atLeastOnce}, {event.ClaimSingle, atLeastOnce}, {event.ClaimRows, atLeastOnce}} {
+		to := kind{event.ClaimLanes, exactlyOnce}
 		for _, s := range []server{postgres, mysqlServer, mariadb} {
 			t.Run(fmt.Sprintf("%s/%s to %s", s.name, from, to), func(t *testing.T) {
-				fullUnless(t, s == postgres && from.claim == relay.ClaimRows)
+				fullUnless(t, s == postgres && from.claim == event.ClaimRows)
 				t.Parallel()
 				w := sharedWorld(t, s, settings{claim: from.claim, delivery: from.delivery, relays: 2, batch: 20, claimTimeout: time.Minute})
 				r, longest := w.rolled(t, func(p *process) {
-					if from.claim == relay.ClaimRows && p == w.relays[1] { // the first is ready before it has tried the lock
+					if from.claim == event.ClaimRows && p == w.relays[1] { // the first is ready before it has tried the lock
 						eventually(t, 30*time.Second, func() bool { return w.relays[0].said("another relay owns the table") > 0 },
 							func() string { return "lanes were at work beside claims of rows" })
 					}
@@ -66,7 +66,7 @@ func TestFleet_Older(t *testing.T) {
 	for _, delivery := range []string{exactlyOnce, atLeastOnce} {
 		t.Run(delivery, func(t *testing.T) {
 			t.Parallel()
-			w := sharedWorld(t, postgres, settings{claim: relay.ClaimLanes, delivery: delivery, relays: 2, batch: 20})
+			w := sharedWorld(t, postgres, settings{claim: event.ClaimLanes, delivery: delivery, relays: 2, batch: 20})
 			for _, r := range w.relays {
 				r.binary = older
 			}
@@ -99,7 +99,7 @@ func (w *world) rolled(t *testing.T, kinds ...func(*process)) (crashtest.Report,
 		}
 	}
 	// Relays that claim rows keep no order among each other.
-	r := w.over(t, tr, crashtest.Rules{Ordered: w.settings.claim != relay.ClaimRows})
+	r := w.over(t, tr, crashtest.Rules{Ordered: w.settings.claim != event.ClaimRows})
 	return r, longest
 }
 
@@ -110,7 +110,7 @@ const conflict = 5
 // while others are at work, who do not notice, and says why; when they are gone it stops, and names both numbers.
 func TestFleet_LaneCount(t *testing.T) {
 	t.Parallel()
-	w := sharedWorld(t, postgres, settings{claim: relay.ClaimLanes, relays: 2, delivery: exactlyOnce})
+	w := sharedWorld(t, postgres, settings{claim: event.ClaimLanes, relays: 2, delivery: exactlyOnce})
 	w.relays[0].start(t)
 	w.commit(t, len(keys), keys...)
 	w.drained(t, 60*time.Second)
@@ -132,8 +132,8 @@ func TestFleet_LaneCount(t *testing.T) {
 // and names both, and takes no lane.
 func TestFleet_AnotherTable(t *testing.T) {
 	t.Parallel()
-	w := sharedWorld(t, postgres, settings{claim: relay.ClaimLanes, delivery: exactlyOnce})
-	other := sharedWorld(t, postgres, settings{claim: relay.ClaimLanes, delivery: exactlyOnce})
+	w := sharedWorld(t, postgres, settings{claim: event.ClaimLanes, delivery: exactlyOnce})
+	other := sharedWorld(t, postgres, settings{claim: event.ClaimLanes, delivery: exactlyOnce})
 	w.start(t)
 	w.commit(t, len(keys), keys...)
 	w.drained(t, 60*time.Second)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
@@ -25,7 +25,7 @@ var keys = []string{"k1", "k2", "k3"}
 
 // killWorld is a world whose relay has relayed something already, so that its connections are made and
 // its statements prepared.
-func killWorld(t *testing.T, s server, mode relay.ClaimMode) (*world, *process) {
+func killWorld(t *testing.T, s server, mode event.ClaimMode) (*world, *process) {
 	t.Helper()
 	w := sharedWorld(t, s, settings{claim: mode})
 	w.start(t)
@@ -70,7 +70,7 @@ func (w *world) settles(t *testing.T, doubled int) {
 	}
 	w.drained(t, 30*time.Second)
 	w.terminated(t)
-	r := w.good(t, crashtest.Rules{Ordered: w.settings.claim == relay.ClaimSingle, MaxDoubles: doubled})
+	r := w.good(t, crashtest.Rules{Ordered: w.settings.claim == event.ClaimSingle, MaxDoubles: doubled})
 	require.Equal(t, doubled, r.Doubled, r.String())
 }
 
@@ -78,11 +78,11 @@ func (w *world) settles(t *testing.T, doubled int) {
 func TestKill_AfterReading(t *testing.T) {
 	fullUnless(t, false)
 	t.Parallel()
-	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
+	onEvery(t, func(t *testing.T, s server, mode event.ClaimMode) {
 		w, r := killWorld(t, s, mode)
 		r.kafka.requests.hold()
 		w.commit(t, inFlight, keys...)
-		if mode == relay.ClaimRows {
+		if mode == event.ClaimRows {
 			w.db.has(t, inFlight, "SENDING")
 		} else {
 			eventually(t, 10*time.Second, r.kafka.requests.holds, func() string { return "nothing is on its way to Kafka" })
@@ -99,7 +99,7 @@ func TestKill_AfterReading(t *testing.T) {
 func TestKill_AfterSending(t *testing.T) {
 	fullUnless(t, false)
 	t.Parallel()
-	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
+	onEvery(t, func(t *testing.T, s server, mode event.ClaimMode) {
 		w, r := killWorld(t, s, mode)
 		w.sent(t, r)
 		w.killed(t, r)
@@ -112,7 +112,7 @@ func TestKill_AfterSending(t *testing.T) {
 // database. Exactly what was in flight is sent twice.
 func TestKill_AfterAckBeforeMark(t *testing.T) {
 	t.Parallel()
-	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
+	onEvery(t, func(t *testing.T, s server, mode event.ClaimMode) {
 		w, r := killWorld(t, s, mode)
 		total := w.sent(t, r)
 		r.db.requests.hold()
@@ -129,7 +129,7 @@ func TestKill_AfterAckBeforeMark(t *testing.T) {
 // none of the batch is marked; what is not comes twice, what is does not.
 func TestKill_InTheMark(t *testing.T) {
 	t.Parallel()
-	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
+	onEvery(t, func(t *testing.T, s server, mode event.ClaimMode) {
 		w, r := killWorld(t, s, mode)
 		w.sent(t, r)
 		lock, err := w.db.BeginTx(t.Context(), nil)
@@ -154,7 +154,7 @@ func TestKill_InTheMark(t *testing.T) {
 // sent twice; answers that came apart have marks of their own, and the first that is not answered is the last.
 func TestKill_AfterMark(t *testing.T) {
 	t.Parallel()
-	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
+	onEvery(t, func(t *testing.T, s server, mode event.ClaimMode) {
 		w, r := killWorld(t, s, mode)
 		w.sent(t, r)
 		r.db.muteBehind(w.markText())

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
@@ -70,7 +70,7 @@ func TestMatrix(t *testing.T) {
 			t.Parallel()
 			// The points inside a mark would mistake a delete for it.
 			w := sharedWorld(t, c.server, settings{
-				claim: relay.ClaimLanes, relays: 3, delivery: c.delivery, prune: !c.point.mark, env: []string{longTransactionTimeout},
+				claim: event.ClaimLanes, relays: 3, delivery: c.delivery, prune: !c.point.mark, env: []string{longTransactionTimeout},
 			})
 			defer func() { w.struck() }()
 			w.relays[0].start(t)

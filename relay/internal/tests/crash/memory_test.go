@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -28,9 +28,9 @@ func TestCase_C16_BigEvents(t *testing.T) {
 		server
 		settings
 	}{
-		"postgres":                    {postgres, settings{claim: relay.ClaimSingle}},
-		"mysql":                       {mysqlServer, settings{claim: relay.ClaimSingle}},
-		"postgres/lanes/exactly-once": {postgres, settings{claim: relay.ClaimLanes, relays: 2, delivery: exactlyOnce}},
+		"postgres":                    {postgres, settings{claim: event.ClaimSingle}},
+		"mysql":                       {mysqlServer, settings{claim: event.ClaimSingle}},
+		"postgres/lanes/exactly-once": {postgres, settings{claim: event.ClaimLanes, relays: 2, delivery: exactlyOnce}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			const n, size, most = 160, 2_000_000, 256 << 10 // KiB

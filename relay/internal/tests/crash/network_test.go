@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
@@ -41,7 +41,7 @@ func TestNetwork(t *testing.T) {
 			t.Run(s.name+"/"+delivery, func(t *testing.T) {
 				fullUnless(t, false)
 				t.Parallel()
-				w := sharedWorld(t, s, settings{claim: relay.ClaimLanes, relays: 2, delivery: delivery, batch: 20, prune: true,
+				w := sharedWorld(t, s, settings{claim: event.ClaimLanes, relays: 2, delivery: delivery, batch: 20, prune: true,
 					env: []string{"POSTRIDER_RELAY_RETRY_MAX_ATTEMPTS=2"}})
 				w.start(t)
 				w.divided(t, laneCount/2, laneCount/2)

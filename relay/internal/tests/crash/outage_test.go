@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
@@ -95,7 +95,7 @@ func TestCase_P08_OutageCostsNothing(t *testing.T) {
 // many cycles; then the relay is killed. Nothing is SENT; with Kafka back, everything is sent once.
 func TestCase_P09_NothingIsMarkedWithoutKafka(t *testing.T) {
 	t.Parallel()
-	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
+	onEvery(t, func(t *testing.T, s server, mode event.ClaimMode) {
 		w := sharedWorld(t, s, settings{claim: mode})
 		r := w.relays[0]
 		r.kafka.Down()

@@ -31,15 +31,15 @@ type planted struct {
 type change struct{ File, Old, New string }
 
 var plantedBugs = []planted{
-	{"mark before ack", []change{{"internal/engine/send.go", "s.sink.Write(ctx, b.recs, b.report)", `recs := append([]Record(nil), b.recs...)
+	{"mark before ack", []change{{"internal/engine/send.go", "s.sink.Write(ctx, b.recs, b.report)", `recs := append([]event.Record(nil), b.recs...)
 		for i := range recs {
-			b.report(i, Result{Receipt: Receipt{Topic: recs[i].Topic}})
+			b.report(i, event.Result{Receipt: event.Receipt{Topic: recs[i].Topic}})
 		}
-		s.sink.Write(ctx, recs, func(int, Result) {})`}},
+		s.sink.Write(ctx, recs, func(int, event.Result) {})`}},
 		"TestKill_AfterReading/postgres-single"},
 	{"mark when it was handed over", []change{
 		{"internal/engine/send_batch.go", "for _, e := range b.events {", "for i, e := range b.events {"},
-		{"internal/engine/send_batch.go", "b.sender.gate.BlockLate(&e.order)", "b.outs = append(b.outs, b.sender.handleAck(e, Result{Receipt: Receipt{Topic: b.topics[i]}}, b.started))\n\t\t\tb.events[i] = nil"}},
+		{"internal/engine/send_batch.go", "b.sender.gate.BlockLate(&e.order)", "b.outs = append(b.outs, b.sender.handleAck(e, event.Result{Receipt: event.Receipt{Topic: b.topics[i]}}, b.started))\n\t\t\tb.events[i] = nil"}},
 		"TestCase_P08_OutageCostsNothing/postgres"},
 	{"retry of only the failed record of a key", []change{
 		{"internal/engine/gate/send.go", "return len(k.blockers) > 0 && k.blockers[0].row == e.Row && k.blockers[0].reason != awaitingAck", "return true"},
@@ -58,7 +58,7 @@ var plantedBugs = []planted{
 		{"internal/engine/read_poller.go", "\tp.gate.Admit(views)\n", "\trand.Shuffle(len(evs), func(i, j int) { evs[i], evs[j], views[i], views[j] = evs[j], evs[i], views[j], views[i] })\n\tp.gate.Admit(views)\n"},
 		{"internal/engine/read_poller.go", "\t\"log/slog\"\n", "\t\"log/slog\"\n\t\"math/rand/v2\"\n"}},
 		"TestKill_AfterReading/postgres-single"},
-	{"a claim is forgotten when the end comes", []change{{"internal/engine/read.go", "if r.o.Claim != ClaimRows {", "if true || r.o.Claim != ClaimRows {"}},
+	{"a claim is forgotten when the end comes", []change{{"internal/engine/read.go", "if r.o.Claim != event.ClaimRows {", "if true || r.o.Claim != event.ClaimRows {"}},
 		"TestCase_C09_TermInTheClaim/postgres"}, // MySQL's driver does not cancel a COMMIT
 	{"what a take-over finds sent is not marked", []change{{"internal/engine/lanes_takeover.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}},
 		"TestMatrix/postgres/exactly-once/kill/ended"},
@@ -69,8 +69,8 @@ var plantedBugs = []planted{
 		`"wait_timeout":             strconv.Itoa(int(quietFor.Seconds())),`, ""}},
 		"TestMatrix/mysql/exactly-once/freeze/in_the_mark"},
 	{"an outage counts as an attempt", []change{
-		{"internal/engine/send_outcome.go", "outage := f.Class == ClassUnavailable || f.Class == ClassRelay", "outage := false"},
-		{"internal/engine/send_outcome.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}},
+		{"internal/engine/send_outcome.go", "outage := f.Class == event.ClassUnavailable || f.Class == event.ClassRelay", "outage := false"},
+		{"internal/engine/send_outcome.go", "if f.Class != event.ClassRetriable && f.Class != event.ClassPermanent {", "if f.Class == event.ClassHeld {"}},
 		"TestCase_P08_OutageCostsNothing/postgres"},
 }
 

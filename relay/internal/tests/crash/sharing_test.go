@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
@@ -30,7 +30,7 @@ func sharing(t *testing.T, relays int, test func(t *testing.T, w *world)) {
 		t.Run(c.name+"/lanes/"+c.delivery, func(t *testing.T) {
 			fullUnless(t, c.server == postgres && c.delivery == exactlyOnce)
 			t.Parallel()
-			test(t, sharedWorld(t, c.server, settings{claim: relay.ClaimLanes, relays: relays, delivery: c.delivery}))
+			test(t, sharedWorld(t, c.server, settings{claim: event.ClaimLanes, relays: relays, delivery: c.delivery}))
 		})
 	}
 }

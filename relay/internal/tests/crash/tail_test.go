@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -18,7 +18,7 @@ func TestTail_ExactlyOnceThroughKillsAndOutages(t *testing.T) {
 	for _, s := range []server{postgres, postgresNewest, mysqlServer, mariadb} {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			w := sharedWorld(t, s, settings{claim: relay.ClaimLanes, delivery: exactlyOnce, relays: 2, env: []string{"POSTRIDER_RELAY_SOURCE=tail"}})
+			w := sharedWorld(t, s, settings{claim: event.ClaimLanes, delivery: exactlyOnce, relays: 2, env: []string{"POSTRIDER_RELAY_SOURCE=tail"}})
 			w.start(t)
 			victim, other := w.relays[0], w.relays[1]
 			reaches := func(state string) { victim.counts(t, `outbox_source_state{state="`+state+`"}`, 1) }

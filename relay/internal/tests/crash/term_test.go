@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // TestCase_C09_TermWithinGrace is C09 (a): SIGTERM while a batch waits for its acknowledgement, which
@@ -20,7 +20,7 @@ import (
 // attempts unchanged, the exit code is 0, and nothing is ever sent twice.
 func TestCase_C09_TermWithinGrace(t *testing.T) {
 	t.Parallel()
-	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
+	onEvery(t, func(t *testing.T, s server, mode event.ClaimMode) {
 		w := sharedWorld(t, s, settings{claim: mode, batch: 10})
 		r := w.relays[0]
 		stops := r.stops(t)
@@ -91,7 +91,7 @@ func (w *world) unharmed(t *testing.T, sent int) {
 // what was in flight stands twice at most.
 func TestCase_C09_TermBeyondGrace(t *testing.T) {
 	t.Parallel()
-	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
+	onEvery(t, func(t *testing.T, s server, mode event.ClaimMode) {
 		w := sharedWorld(t, s, settings{claim: mode, shutdownTimeout: time.Second})
 		w.start(t)
 		w.commit(t, len(keys), keys...)
@@ -117,7 +117,7 @@ func TestCase_C09_TermInTheClaim(t *testing.T) {
 	for _, s := range []server{postgres, mysqlServer, mariadb} {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			w := sharedWorld(t, s, settings{claim: relay.ClaimRows, claimTimeout: time.Minute})
+			w := sharedWorld(t, s, settings{claim: event.ClaimRows, claimTimeout: time.Minute})
 			r := w.relays[0]
 			stops := r.stops(t)
 			w.start(t)

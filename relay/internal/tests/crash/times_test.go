@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 )
 
@@ -41,7 +41,7 @@ func TestTakeOver_Times(t *testing.T) {
 			t.Run(delivery+"/"+c.what, func(t *testing.T) {
 				fullUnless(t, delivery == exactlyOnce)
 				t.Parallel()
-				w := sharedWorld(t, postgres, settings{claim: relay.ClaimLanes, relays: 2, delivery: delivery, env: c.env})
+				w := sharedWorld(t, postgres, settings{claim: event.ClaimLanes, relays: 2, delivery: delivery, env: c.env})
 				w.start(t)
 				w.divided(t, laneCount/2, laneCount/2)
 				w.commit(t, len(many), many...)

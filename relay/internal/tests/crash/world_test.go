@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/crashtest"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
@@ -32,7 +32,7 @@ type world struct {
 
 // settings are those that tests change.
 type settings struct {
-	claim           relay.ClaimMode
+	claim           event.ClaimMode
 	delivery        string // defaults to at-least-once
 	relays          int    // defaults to 1
 	batch           int    // defaults to 100
@@ -45,7 +45,7 @@ type settings struct {
 
 func (s settings) withDefaults() settings {
 	if s.claim == "" {
-		s.claim = relay.ClaimSingle
+		s.claim = event.ClaimSingle
 	}
 	if s.delivery == "" {
 		s.delivery = atLeastOnce
@@ -239,12 +239,12 @@ func (w *world) sessionsEnd(t testing.TB) {
 }
 
 // onEvery runs a test for each database and claim mode, on the servers that are shared with other tests.
-func onEvery(t *testing.T, test func(t *testing.T, s server, mode relay.ClaimMode)) {
+func onEvery(t *testing.T, test func(t *testing.T, s server, mode event.ClaimMode)) {
 	t.Helper()
 	for _, s := range []server{postgres, mysqlServer, mariadb} {
-		for _, mode := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows} {
+		for _, mode := range []event.ClaimMode{event.ClaimSingle, event.ClaimRows} {
 			t.Run(s.name+"-"+string(mode), func(t *testing.T) {
-				fullUnless(t, s == postgres && mode == relay.ClaimSingle || s == mysqlServer && mode == relay.ClaimRows)
+				fullUnless(t, s == postgres && mode == event.ClaimSingle || s == mysqlServer && mode == event.ClaimRows)
 				t.Parallel()
 				test(t, s, mode)
 			})
@@ -260,8 +260,8 @@ func sharedWorld(t testing.TB, s server, set settings) *world {
 }
 
 // inFlightState is what a row says while its event is in flight.
-func inFlightState(mode relay.ClaimMode) string {
-	if mode == relay.ClaimRows {
+func inFlightState(mode event.ClaimMode) string {
+	if mode == event.ClaimRows {
 		return "SENDING"
 	}
 	return "NEW"

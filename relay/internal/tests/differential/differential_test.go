@@ -19,7 +19,7 @@ import (
 
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
@@ -136,7 +136,7 @@ func (d *database) compare(t *testing.T, table table, defaults []string) {
 	polled := poll(ctx, t, &cfg.Config)
 	require.Len(t, polled, rowsPerTable)
 	var snapshot, streamed []string
-	require.NoError(t, log.(cdc.Previewer).PreviewSnapshot(ctx, func(e *relay.Event) error {
+	require.NoError(t, log.(cdc.Previewer).PreviewSnapshot(ctx, func(e *event.Event) error {
 		snapshot = append(snapshot, describe(e))
 		return nil
 	}))
@@ -176,21 +176,21 @@ func poll(ctx context.Context, t *testing.T, cfg *config.Config) (events []strin
 	defer store.Close()
 	_, err = store.Acquire(ctx, nil)
 	require.NoError(t, err)
-	for request := (relay.Fetch{Limit: 100, MaxBytes: 1 << 30}); len(events) < rowsPerTable; {
+	for request := (event.Fetch{Limit: 100, MaxBytes: 1 << 30}); len(events) < rowsPerTable; {
 		got, err := store.Fetch(ctx, request)
 		require.NoError(t, err)
 		for _, e := range got.Events {
 			events, request.Busy = append(events, describe(e)), append(request.Busy, e.Row)
 		}
 	}
-	listed, err := store.List(ctx, relay.Filter{Limit: 100})
+	listed, err := store.List(ctx, event.Filter{Limit: 100})
 	require.NoError(t, err)
 	require.Len(t, listed, rowsPerTable)
 	return events
 }
 
 // describe covers everything that a record is made from.
-func describe(e *relay.Event) string {
+func describe(e *event.Event) string {
 	key, payload := "none", "none"
 	if e.Key != nil {
 		key = fmt.Sprintf("%q", *e.Key)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -16,16 +16,16 @@ import (
 func (r *rig) requireBrowsing(newest string) {
 	t, ctx := r.t, r.t.Context()
 	store, _ := r.adminStore()
-	all := r.listRows(store, relay.Filter{})
-	r.reject(store, relay.StateDead, all[1], all[4])
-	r.reject(store, relay.StateFailed, all[3])
-	filters := []relay.Filter{{}, {Key: "k1"}, {Type: "absent"}, {Since: time.Hour}, {EventIDs: []string{all[0].ID, all[5].ID}},
-		{Key: "k0", States: []relay.State{relay.StateDead, relay.StateFailed}}, {States: []relay.State{relay.StateNew, relay.StateDead}}}
+	all := r.listRows(store, event.Filter{})
+	r.reject(store, event.StateDead, all[1], all[4])
+	r.reject(store, event.StateFailed, all[3])
+	filters := []event.Filter{{}, {Key: "k1"}, {Type: "absent"}, {Since: time.Hour}, {EventIDs: []string{all[0].ID, all[5].ID}},
+		{Key: "k0", States: []event.State{event.StateDead, event.StateFailed}}, {States: []event.State{event.StateNew, event.StateDead}}}
 	if store.KeepsDiscarded() { // it has a last_error column
-		filters = append(filters, relay.Filter{Error: "rejected"})
+		filters = append(filters, event.Filter{Error: "rejected"})
 	}
 	for _, state := range ops.FilterStates {
-		filters = append(filters, relay.Filter{States: []relay.State{state}})
+		filters = append(filters, event.Filter{States: []event.State{state}})
 	}
 	for _, f := range filters {
 		var want []string
@@ -49,14 +49,14 @@ func (r *rig) requireBrowsing(newest string) {
 		}
 	}
 
-	page, err := ops.BrowseEvents(ctx, store, relay.Filter{Limit: 1, States: []relay.State{relay.StateFailed}}, "", 1)
+	page, err := ops.BrowseEvents(ctx, store, event.Filter{Limit: 1, States: []event.State{event.StateFailed}}, "", 1)
 	require.NoError(t, err)
 	require.Len(t, page.Events, 1, "failed events are found without scanning newer rows")
 
-	page, err = ops.BrowseEvents(ctx, store, relay.Filter{Limit: 1}, "", 100)
+	page, err = ops.BrowseEvents(ctx, store, event.Filter{Limit: 1}, "", 100)
 	require.NoError(t, err)
 	r.exec("DELETE FROM " + r.table + " WHERE " + newest)
-	page, err = ops.BrowseEvents(ctx, store, relay.Filter{Limit: 1}, *page.NextCursor, 100)
+	page, err = ops.BrowseEvents(ctx, store, event.Filter{Limit: 1}, *page.NextCursor, 100)
 	require.NoError(t, err)
 	require.Equal(t, all[len(all)-2].ID, page.Events[0].EventID)
 

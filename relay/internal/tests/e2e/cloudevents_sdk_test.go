@@ -7,17 +7,18 @@ import (
 
 	"github.com/cloudevents/sdk-go/v2/binding/format"
 	"github.com/cloudevents/sdk-go/v2/binding/spec"
-	"github.com/cloudevents/sdk-go/v2/event"
+	cloudevent "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 )
 
-var cloudEventsProfiles = []string{relay.ProfileCloudEventsBinary, relay.ProfileCloudEventsStructured}
+var cloudEventsProfiles = []string{record.ProfileCloudEventsBinary, record.ProfileCloudEventsStructured}
 
 // readCloudEvent decodes and validates a record with the official SDK, which has no adapter for franz-go.
-func readCloudEvent(t *testing.T, record *kgo.Record) (e event.Event, structured bool) {
+func readCloudEvent(t *testing.T, record *kgo.Record) (e cloudevent.Event, structured bool) {
 	t.Helper()
 	f := format.Lookup(header(record, "content-type"))
 	if f != nil {
@@ -25,7 +26,7 @@ func readCloudEvent(t *testing.T, record *kgo.Record) (e event.Event, structured
 	} else {
 		version := spec.WithPrefix("ce_").Version(header(record, "ce_specversion"))
 		require.NotNil(t, version)
-		e = event.Event{Context: version.NewContext(), DataEncoded: record.Value}
+		e = cloudevent.Event{Context: version.NewContext(), DataEncoded: record.Value}
 		e.SetDataContentType(header(record, "content-type"))
 		for _, h := range record.Headers {
 			require.NoError(t, version.SetAttribute(e.Context, h.Key, string(h.Value)))
@@ -36,12 +37,12 @@ func readCloudEvent(t *testing.T, record *kgo.Record) (e event.Event, structured
 }
 
 // encodeWithHeaders encodes an event with headers given as name=value.
-func encodeWithHeaders(profile string, e relay.Event, headers ...string) (*kgo.Record, *relay.Failure) {
+func encodeWithHeaders(profile string, e event.Event, headers ...string) (*kgo.Record, *event.Failure) {
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, "=")
-		e.Headers = append(e.Headers, relay.Header{Name: name, Value: []byte(value)})
+		e.Headers = append(e.Headers, event.Header{Name: name, Value: []byte(value)})
 	}
-	encoded, failure := (&relay.Encoder{Profile: profile, DenyHeaders: []string{"*token"}}).Encode(&e, relay.Destination{})
+	encoded, failure := (&record.Encoder{Profile: profile, DenyHeaders: []string{"*token"}}).Encode(&e, record.Destination{})
 	record := &kgo.Record{Value: encoded.Value}
 	for _, h := range encoded.Headers {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: h.Name, Value: h.Value})
@@ -53,11 +54,11 @@ func TestCloudEvents_SDKReadsEveryKindOfPayload(t *testing.T) {
 	for _, profile := range cloudEventsProfiles {
 		for _, contentType := range []string{"application/json", "application/json; charset=utf-8", "application/a+json", "application/xml", "text/plain", "application/avro"} {
 			for _, payload := range [][]byte{nil, {}, {0, 0xff}, []byte(`<a b="é"/>`), []byte(`"a"`), []byte(`{"n": 12345678901234567890.10}`)} {
-				record, failure := encodeWithHeaders(profile, relay.Event{ID: "e1", Payload: payload}, "Content-Type="+contentType)
+				rec, failure := encodeWithHeaders(profile, event.Event{ID: "e1", Payload: payload}, "Content-Type="+contentType)
 				require.Nil(t, failure)
-				e, structured := readCloudEvent(t, record)
-				require.Equal(t, profile == relay.ProfileCloudEventsStructured && payload != nil, structured)
-				require.Equal(t, payload == nil, record.Value == nil)
+				e, structured := readCloudEvent(t, rec)
+				require.Equal(t, profile == record.ProfileCloudEventsStructured && payload != nil, structured)
+				require.Equal(t, payload == nil, rec.Value == nil)
 				require.Equal(t, string(payload), string(e.Data()), contentType)
 				require.Equal(t, contentType, e.DataContentType())
 			}
@@ -66,7 +67,7 @@ func TestCloudEvents_SDKReadsEveryKindOfPayload(t *testing.T) {
 }
 
 func TestCloudEvents_AttributesFromColumnsAndHeaders(t *testing.T) {
-	row := relay.Event{ID: "\xff\x01", Type: `Paid"`, AggregateType: "Order", AggregateID: "订单 1", CreatedAt: time.Unix(1e9, 5000), Payload: []byte("{}")}
+	row := event.Event{ID: "\xff\x01", Type: `Paid"`, AggregateType: "Order", AggregateID: "订单 1", CreatedAt: time.Unix(1e9, 5000), Payload: []byte("{}")}
 	for _, profile := range cloudEventsProfiles {
 		record, failure := encodeWithHeaders(profile, row, "CE_ID=other", "ce_data=1", "ce_source=urn:shop", "ce_Tenant=eu", "ce_token=a", "ce_subject=", "traceparent=00-a-b-01")
 		require.Nil(t, failure)

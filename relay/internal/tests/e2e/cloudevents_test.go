@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -84,7 +84,7 @@ func TestCloudEvents_TraceAndVerify(t *testing.T) {
 					r.insert(1, 1)
 					r.ok("run", "--until-drained")
 					e, structured := readCloudEvent(t, r.records()[0])
-					require.Equal(t, profile == relay.ProfileCloudEventsStructured, structured)
+					require.Equal(t, profile == record.ProfileCloudEventsStructured, structured)
 					require.Equal(t, []string{"e1", "OrderCreated", "urn:shop", `{"n": 1}`}, []string{e.ID(), e.Type(), e.Source(), string(e.Data())})
 					require.WithinDuration(t, time.Now(), e.Time(), 30*time.Minute)
 					if name == "poll" {
@@ -105,7 +105,7 @@ func TestCloudEvents_RelayDeadLetterIsBinary(t *testing.T) {
 	r := newRig(t, onSQLite)
 	r.ownTable()
 	r.createTopic(r.name+".dead", 1, nil)
-	r.set("record.profile", relay.ProfileCloudEventsStructured)
+	r.set("record.profile", record.ProfileCloudEventsStructured)
 	r.set("relay.retry.dead_letter_topic", r.name+".dead")
 	r.insert(1, 1)
 	r.exec("UPDATE outbox_events SET topic = 'not a topic'")

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -50,14 +50,14 @@ func (r *rig) requireTwoBlockedKeys() {
 		var err error
 		found, err = ops.ReadFailures(t.Context(), store)
 		require.NoError(t, err)
-		keys, two := found.Keys, relay.Count{Value: 2, Exact: true}
+		keys, two := found.Keys, event.Count{Value: 2, Exact: true}
 		return len(keys) == 2 && keys[0].Waiting == two && keys[1].Waiting == two && keys[0].Head.State == "DEAD" && keys[1].Head.State == "DEAD"
 	})
 	causes := found.Causes
 	require.True(t, found.CausesComplete)
 	require.Len(t, causes, 1)
 	require.Contains(t, causes[0].Remedy, "create it")
-	require.Len(t, r.listRows(store, relay.Filter{States: []relay.State{relay.StateFailed, relay.StateDead}, Error: causes[0].Match}), 2)
+	require.Len(t, r.listRows(store, event.Filter{States: []event.State{event.StateFailed, event.StateDead}, Error: causes[0].Match}), 2)
 }
 
 func TestConsoleDeadLetterActionsMatchTheirCommands(t *testing.T) {

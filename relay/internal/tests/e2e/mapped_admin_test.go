@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
@@ -88,13 +88,13 @@ func (r *rig) adminStore() (store.Outbox, *config.Config) {
 	return store, &loaded.Config
 }
 
-func (r *rig) listRows(store store.Outbox, f relay.Filter) []relay.EventRow {
+func (r *rig) listRows(store store.Outbox, f event.Filter) []event.EventRow {
 	rows, err := store.List(r.t.Context(), f)
 	require.NoError(r.t, err)
 	return rows
 }
 
-func (r *rig) requireTypes(store store.Outbox, want string, f relay.Filter) {
+func (r *rig) requireTypes(store store.Outbox, want string, f event.Filter) {
 	r.t.Helper()
 	var types []string
 	for _, row := range r.listRows(store, f) {
@@ -103,9 +103,9 @@ func (r *rig) requireTypes(store store.Outbox, want string, f relay.Filter) {
 	require.Equal(r.t, want, strings.Join(types, " "), "%+v", f)
 }
 
-func (r *rig) reject(store store.Outbox, state relay.State, rows ...relay.EventRow) {
+func (r *rig) reject(store store.Outbox, state event.State, rows ...event.EventRow) {
 	for _, row := range rows {
-		lost, err := store.Queue().Settle(r.t.Context(), []relay.Outcome{{Row: row.Row, EventID: row.ID, From: row.State, State: state,
+		lost, err := store.Queue().Settle(r.t.Context(), []event.Outcome{{Row: row.Row, EventID: row.ID, From: row.State, State: state,
 			Attempt: true, RetryAfter: time.Hour, LastError: "rejected " + row.Type}})
 		require.NoError(r.t, err)
 		require.Empty(r.t, lost)
@@ -114,18 +114,18 @@ func (r *rig) reject(store store.Outbox, state relay.State, rows ...relay.EventR
 
 // requirePaging walks the table one row at a time, in both directions.
 func (r *rig) requirePaging(store store.Outbox, total int) {
-	all := r.listRows(store, relay.Filter{})
+	all := r.listRows(store, event.Filter{})
 	require.Len(r.t, all, total)
-	var forward, backward relay.RowID
+	var forward, backward event.RowID
 	for i := range all {
-		newest, err := store.Queue().SQL().Newest(r.t.Context(), relay.Filter{After: backward, Limit: 1})
+		newest, err := store.Queue().SQL().Newest(r.t.Context(), event.Filter{After: backward, Limit: 1})
 		require.NoError(r.t, err)
-		page := append(r.listRows(store, relay.Filter{After: forward, Limit: 1}), newest...)
+		page := append(r.listRows(store, event.Filter{After: forward, Limit: 1}), newest...)
 		require.Len(r.t, page, 2)
 		forward, backward = page[0].Row, page[1].Row
-		require.Equal(r.t, []relay.RowID{all[i].Row, all[total-1-i].Row}, []relay.RowID{forward, backward})
+		require.Equal(r.t, []event.RowID{all[i].Row, all[total-1-i].Row}, []event.RowID{forward, backward})
 	}
-	require.Empty(r.t, r.listRows(store, relay.Filter{After: forward}))
+	require.Empty(r.t, r.listRows(store, event.Filter{After: forward}))
 }
 
 func TestOwnTablePagesInBothDirections(t *testing.T) {
@@ -144,25 +144,25 @@ func TestMappedAdminFiltersAndPages(t *testing.T) {
 		r.exec("UPDATE box SET " + l.markSent + " WHERE n = 1")
 		r.exec("UPDATE box SET app = 'theirs' WHERE n = 8")
 		store, _ := r.adminStore()
-		rows := r.listRows(store, relay.Filter{})
-		r.reject(store, relay.StateDead, rows[1])
-		r.reject(store, relay.StateFailed, rows[3])
-		for want, f := range map[string]relay.Filter{
+		rows := r.listRows(store, event.Filter{})
+		r.reject(store, event.StateDead, rows[1])
+		r.reject(store, event.StateFailed, rows[3])
+		for want, f := range map[string]event.Filter{
 			"t1 t2 t3 t4 t5 t6 t7": {Since: 200 * 365 * 24 * time.Hour}, "": {Since: time.Hour},
 			"t2 t4 t6": {Key: "k0"}, "t5 t7": {Key: "k1", After: rows[2].Row, Limit: 2}, "t7": {Type: "t7", Limit: 1},
-			"t2 t4": {States: []relay.State{relay.StateDead, relay.StateFailed}}, "t4": {Error: "ed t4", Limit: 1},
-			"t1": {States: []relay.State{relay.StateSent}}, "t3 t5": {EventIDs: []string{rows[4].ID, `it's no \id`, rows[2].ID}},
+			"t2 t4": {States: []event.State{event.StateDead, event.StateFailed}}, "t4": {Error: "ed t4", Limit: 1},
+			"t1": {States: []event.State{event.StateSent}}, "t3 t5": {EventIDs: []string{rows[4].ID, `it's no \id`, rows[2].ID}},
 		} {
 			r.requireTypes(store, want, f)
 		}
-		for _, f := range []relay.Filter{{Topic: "unmapped"}, {After: "none"}} {
+		for _, f := range []event.Filter{{Topic: "unmapped"}, {After: "none"}} {
 			_, err := store.List(t.Context(), f)
-			require.NotNil(t, relay.AsSetup(err), "%v", err)
+			require.NotNil(t, event.AsSetup(err), "%v", err)
 		}
 		n, err := store.Counts(t.Context(), 3)
 		require.NoError(t, err)
-		one := relay.Count{Value: 1, Exact: true}
-		require.Equal(t, []relay.Count{{Value: 3}, one, one, one}, []relay.Count{n.New, n.Failed, n.Dead, n.BlockedKeys})
+		one := event.Count{Value: 1, Exact: true}
+		require.Equal(t, []event.Count{{Value: 3}, one, one, one}, []event.Count{n.New, n.Failed, n.Dead, n.BlockedKeys})
 		require.Greater(t, n.OldestPendingAge, 24*time.Hour)
 
 		r.exec("UPDATE box SET made = NULL, millis = NULL, n = NULL WHERE n IN (2, 5)")
@@ -177,12 +177,12 @@ func TestMappedAdminArchivesOnlySettledRows(t *testing.T) {
 		r.exec("UPDATE box SET " + l.markSent + " WHERE n > 4")
 		r.exec("UPDATE box SET app = 'theirs' WHERE n = 9")
 		store, cfg := r.adminStore()
-		ctx, rows := t.Context(), r.listRows(store, relay.Filter{})
-		r.reject(store, relay.StateFailed, rows[1])
-		r.reject(store, relay.StateDead, rows[2], rows[3])
-		_, err := ops.Discard(ctx, store, relay.Filter{Type: "t4"}, "obsolete", ops.RepairOptions{})
+		ctx, rows := t.Context(), r.listRows(store, event.Filter{})
+		r.reject(store, event.StateFailed, rows[1])
+		r.reject(store, event.StateDead, rows[2], rows[3])
+		_, err := ops.Discard(ctx, store, event.Filter{Type: "t4"}, "obsolete", ops.RepairOptions{})
 		require.NoError(t, err)
-		replay, err := ops.Replay(ctx, store, relay.Filter{Type: "t5"}, ops.ReplayOptions{})
+		replay, err := ops.Replay(ctx, store, event.Filter{Type: "t5"}, ops.ReplayOptions{})
 		require.NoError(t, err)
 		require.Equal(t, ops.Repair{Done: 1, OutOfOrder: 1}, replay)
 
@@ -195,7 +195,7 @@ func TestMappedAdminArchivesOnlySettledRows(t *testing.T) {
 				require.NoError(t, err)
 				return !result.More
 			})
-			r.requireTypes(store, want, relay.Filter{})
+			r.requireTypes(store, want, event.Filter{})
 		}
 		prune(retention.Options{Background: true}, "t1 t2 t3 t4 t5")
 		r.exec("UPDATE box_postrider SET updated_at = updated_at - 7200000000")
@@ -211,7 +211,7 @@ func TestMappedAdminArchivesOnlySettledRows(t *testing.T) {
 			require.Empty(t, result.Problems)
 			require.Equal(t, []int{step.restored, step.present}, []int{result.Restored, result.Present})
 		}
-		r.requireTypes(store, "t4 t6 t7 t8", relay.Filter{States: []relay.State{relay.StateSent}})
+		r.requireTypes(store, "t4 t6 t7 t8", event.Filter{States: []event.State{event.StateSent}})
 	})
 }
 
@@ -220,15 +220,15 @@ func TestMappedAdminRepairsSeveralBatches(t *testing.T) {
 		r.fillBox(2100)
 		r.exec("UPDATE box SET " + l.markSent)
 		store, _ := r.adminStore()
-		rows, byID := r.listRows(store, relay.Filter{Limit: 3000}), relay.Filter{Limit: 1500}
+		rows, byID := r.listRows(store, event.Filter{Limit: 3000}), event.Filter{Limit: 1500}
 		for _, row := range slices.Backward(rows) {
 			byID.EventIDs = append(byID.EventIDs, row.ID)
 		}
 		replay, err := ops.Replay(t.Context(), store, byID, ops.ReplayOptions{})
 		require.NoError(t, err)
 		require.Equal(t, string(rows[1499].Row), replay.After)
-		r.requireTypes(store, "t1501", relay.Filter{States: []relay.State{relay.StateSent}, Limit: 1})
-		retry, err := ops.Retry(t.Context(), store, relay.Filter{}, ops.RepairOptions{})
+		r.requireTypes(store, "t1501", event.Filter{States: []event.State{event.StateSent}, Limit: 1})
+		retry, err := ops.Retry(t.Context(), store, event.Filter{}, ops.RepairOptions{})
 		require.NoError(t, err)
 		require.EqualValues(t, 1500, retry.Done)
 	})
@@ -249,8 +249,8 @@ func TestMappedAdminCommands(t *testing.T) {
 		r.ok("schema", "status")
 
 		store, _ := r.adminStore()
-		rows := r.listRows(store, relay.Filter{})
-		r.reject(store, relay.StateDead, rows[0], rows[1])
+		rows := r.listRows(store, event.Filter{})
+		r.reject(store, event.StateDead, rows[0], rows[1])
 		require.Contains(t, r.ok("trace", rows[2].ID), "blocked by the older event "+rows[0].ID)
 		require.Contains(t, r.ok("events", "show", rows[0].ID), "rejected t1")
 		var report struct{ Findings []struct{ ID string } }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -27,7 +27,7 @@ func (r *rig) legacyTable(columns string) {
 	}
 	r.exec("CREATE TABLE " + r.table + " (" + strings.NewReplacer(types...).Replace(columns) + ")")
 	r.set("outbox.preset", "article-postgres")
-	for _, f := range mapping.Logical(&relay.Columns{}) {
+	for _, f := range mapping.Logical(&event.Columns{}) {
 		if f.Name != "content_type" && !regexp.MustCompile(`\b`+f.Name+` `).MatchString(columns) { // no preset maps it
 			r.set("outbox.columns."+f.Name, "-")
 		}

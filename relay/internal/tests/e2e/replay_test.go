@@ -11,7 +11,7 @@ import (
 
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -196,8 +196,8 @@ func TestReplayFilterAdviceIsValidSQL(t *testing.T) {
 		require.NoError(t, err)
 		defer func() { _ = store.Close() }()
 		table, created := store.(retention.Table).SQL(), map[string]bool{}
-		require.Empty(t, table.FilterAdvice(relay.Filter{Key: "k", States: []relay.State{relay.StateDead}}))
-		for _, f := range []relay.Filter{{Key: "k"}, {Type: "t"}, {Topic: "t"}, {AggregateType: "a"}, {Since: 1}, {Error: "e"}} {
+		require.Empty(t, table.FilterAdvice(event.Filter{Key: "k", States: []event.State{event.StateDead}}))
+		for _, f := range []event.Filter{{Key: "k"}, {Type: "t"}, {Topic: "t"}, {AggregateType: "a"}, {Since: 1}, {Error: "e"}} {
 			_, statement, _ := strings.Cut(table.FilterAdvice(f), ": ")
 			require.Contains(t, statement, "CREATE INDEX")
 			if !created[statement] {

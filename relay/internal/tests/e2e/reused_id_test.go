@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // idOnlyTables are mappings of a table whose events have no id but the row's.
@@ -41,14 +41,14 @@ func TestReusedRowID_MarkMissesTheNewEvent(t *testing.T) {
 			eachDatabase(t, []string{onPostgres, onMariaDB, onSQLite}, func(t *testing.T, r *rig) {
 				r.idOnlyTable(mapping)
 				box, _ := r.adminStore()
-				read := func() relay.Outcome {
-					rows, err := box.Queue().Unsettled(t.Context(), []relay.RowID{r.listRows(box, relay.Filter{})[0].Row})
+				read := func() event.Outcome {
+					rows, err := box.Queue().Unsettled(t.Context(), []event.RowID{r.listRows(box, event.Filter{})[0].Row})
 					require.NoError(t, err)
 					require.Len(t, rows, 1)
-					return relay.Outcome{Row: rows[0].Row, EventID: rows[0].EventID, Tag: rows[0].Tag, From: rows[0].State, State: relay.StateSent}
+					return event.Outcome{Row: rows[0].Row, EventID: rows[0].EventID, Tag: rows[0].Tag, From: rows[0].State, State: event.StateSent}
 				}
-				settle := func(mark relay.Outcome) int {
-					_, err := box.Queue().Settle(t.Context(), []relay.Outcome{mark})
+				settle := func(mark event.Outcome) int {
+					_, err := box.Queue().Settle(t.Context(), []event.Outcome{mark})
 					require.NoError(t, err)
 					return r.count("state = 'NEW' AND done IS NULL")
 				}

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -36,8 +36,8 @@ func (s scheduler) requireCounts(due, scheduled int64, args ...string) (age floa
 	s.t.Helper()
 	var status ops.Status
 	require.NoError(s.t, json.Unmarshal([]byte(s.ok(append([]string{"status", "-o", "json", "--set=http.listen=off"}, args...)...)), &status))
-	require.Equal(s.t, relay.Count{Value: due, Exact: true}, status.Outbox.New)
-	require.Equal(s.t, relay.Count{Value: scheduled, Exact: true}, status.Outbox.Scheduled)
+	require.Equal(s.t, event.Count{Value: due, Exact: true}, status.Outbox.New)
+	require.Equal(s.t, event.Count{Value: scheduled, Exact: true}, status.Outbox.Scheduled)
 	var waiting int64
 	for _, lane := range status.Lanes {
 		waiting += lane.Waiting.Value

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -23,7 +23,7 @@ func (r *rig) queueOfAllLanes() store.Queue {
 	outbox, err := store.Open(r.t.Context(), store.NewTarget(&loaded.Config), store.Relay)
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { _ = outbox.Close() })
-	require.NoError(r.t, outbox.Queue().Own(r.t.Context(), []relay.OwnLane{{}}))
+	require.NoError(r.t, outbox.Queue().Own(r.t.Context(), []event.OwnLane{{}}))
 	return outbox.Queue()
 }
 
@@ -45,14 +45,14 @@ func TestUncountedFailure_BlocksItsKeyAndAScheduledEventDoesNot(t *testing.T) {
 				r.exec("INSERT INTO outbox_events (event_id, aggregate_id, payload) VALUES ('e1', 'k', '{}'), ('e2', 'k', '{}')")
 				r.exec("INSERT INTO outbox_events (event_id, aggregate_id, next_retry_at) VALUES ('e3', 'later', '2037-01-01 00:00:00')")
 				q := r.queueOfAllLanes()
-				lost, err := q.Settle(t.Context(), []relay.Outcome{{Row: "1", EventID: "e1", From: relay.StateNew,
-					State: relay.StateFailed, RetryAfter: 30 * time.Second, LastError: "the topic does not exist"}})
+				lost, err := q.Settle(t.Context(), []event.Outcome{{Row: "1", EventID: "e1", From: event.StateNew,
+					State: event.StateFailed, RetryAfter: 30 * time.Second, LastError: "the topic does not exist"}})
 				require.NoError(t, err)
 				require.Empty(t, lost)
 
-				blocking, err := q.StillBlocking(t.Context(), []relay.RowID{"1", "2", "3"})
+				blocking, err := q.StillBlocking(t.Context(), []event.RowID{"1", "2", "3"})
 				require.NoError(t, err)
-				require.Equal(t, []relay.RowID{"1"}, blocking)
+				require.Equal(t, []event.RowID{"1"}, blocking)
 				c, err := q.Counts(t.Context(), 100)
 				require.NoError(t, err)
 				require.Equal(t, []int64{1, 1, 1, 1}, []int64{c.New.Value, c.Scheduled.Value, c.Failed.Value, c.BlockedKeys.Value})
@@ -94,13 +94,13 @@ func TestTakeover_MarksARowWithoutAnEventID(t *testing.T) {
 					r.createMapped(sharedStatusTables[name])
 					r.exec("INSERT INTO outbox_events (aggregate_id, payload) VALUES ('k', '{}')")
 					q := r.queueOfAllLanes()
-					read, err := q.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1 << 20})
+					read, err := q.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1 << 20})
 					require.NoError(t, err)
 					e := read.Events[0]
-					rows, err := q.Unsettled(t.Context(), []relay.RowID{e.Row})
+					rows, err := q.Unsettled(t.Context(), []event.RowID{e.Row})
 					require.NoError(t, err)
-					require.Equal(t, []relay.UnsettledRow{{Row: e.Row, EventID: e.ID, Tag: e.Tag, State: e.State}}, rows)
-					_, err = q.Settle(t.Context(), []relay.Outcome{{Row: e.Row, EventID: e.ID, Tag: e.Tag, From: e.State, State: relay.StateSent}})
+					require.Equal(t, []event.UnsettledRow{{Row: e.Row, EventID: e.ID, Tag: e.Tag, State: e.State}}, rows)
+					_, err = q.Settle(t.Context(), []event.Outcome{{Row: e.Row, EventID: e.ID, Tag: e.Tag, From: e.State, State: event.StateSent}})
 					require.NoError(t, err)
 					require.Equal(t, 1, r.count("status = 'SENT'"))
 				})

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // GroupEnv is a broker and a group protocol.
@@ -91,7 +91,7 @@ func GroupName() string {
 	return UniqueName("group")
 }
 
-// Member is a call of relay.Lanes.Run in the background.
+// Member is a call of event.Lanes.Run in the background.
 type Member struct {
 	Keeper *Keeper
 
@@ -101,7 +101,7 @@ type Member struct {
 }
 
 // Join calls run in a goroutine, and stops it with the test.
-func Join(t testing.TB, run func(context.Context, relay.LaneKeeper) error, k *Keeper) *Member {
+func Join(t testing.TB, run func(context.Context, event.LaneKeeper) error, k *Keeper) *Member {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &Member{Keeper: k, stop: cancel, done: make(chan struct{})}
 	go func() {
@@ -130,10 +130,10 @@ func (m *Member) Wait(t testing.TB) error {
 	return m.err
 }
 
-// Refusal is Wait for a call that must end with a *relay.SetupError.
-func (m *Member) Refusal(t testing.TB) *relay.SetupError {
+// Refusal is Wait for a call that must end with a *event.SetupError.
+func (m *Member) Refusal(t testing.TB) *event.SetupError {
 	t.Helper()
-	setup := relay.AsSetup(m.Wait(t))
+	setup := event.AsSetup(m.Wait(t))
 	require.NotNil(t, setup, "%v", m.err)
 	return setup
 }

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Keeper stands in for the engine. It records its lanes, and fails the test if calls overlap. Lock it to use its fields.
@@ -19,7 +19,7 @@ type Keeper struct {
 	busy    bool
 	Refuse  error // returned by Take
 	Lows    map[int32]string
-	Taken   []relay.TakenLane
+	Taken   []event.TakenLane
 	changes int
 	Given   []int32
 	Lost    []int32
@@ -51,8 +51,8 @@ func (k *Keeper) one() func() {
 	}
 }
 
-// Take implements relay.LaneKeeper.
-func (k *Keeper) Take(_ context.Context, lanes []relay.TakenLane) error {
+// Take implements event.LaneKeeper.
+func (k *Keeper) Take(_ context.Context, lanes []event.TakenLane) error {
 	defer k.one()()
 	k.Lock()
 	defer k.Unlock()
@@ -71,7 +71,7 @@ func (k *Keeper) Take(_ context.Context, lanes []relay.TakenLane) error {
 	return nil
 }
 
-// Give implements relay.LaneKeeper.
+// Give implements event.LaneKeeper.
 func (k *Keeper) Give(_ context.Context, lanes []int32) {
 	defer k.one()()
 	k.drop(lanes)
@@ -80,7 +80,7 @@ func (k *Keeper) Give(_ context.Context, lanes []int32) {
 	k.Given = append(k.Given, lanes...)
 }
 
-// Lose implements relay.LaneKeeper.
+// Lose implements event.LaneKeeper.
 func (k *Keeper) Lose(lanes []int32) {
 	defer k.one()()
 	k.drop(lanes)
@@ -99,7 +99,7 @@ func (k *Keeper) drop(lanes []int32) {
 	}
 }
 
-// Low implements relay.LaneKeeper.
+// Low implements event.LaneKeeper.
 func (k *Keeper) Low(lane int32) (string, bool) {
 	k.Lock()
 	defer k.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -35,9 +35,9 @@ func ReadAll(t testing.TB, seed, topic string) [][]relaytest.SinkRecord {
 		require.NoError(t, fetches.Err0())
 		fetches.EachRecord(func(r *kgo.Record) {
 			left--
-			var headers []relay.Header
+			var headers []event.Header
 			for _, h := range r.Headers {
-				headers = append(headers, relay.Header{Name: h.Key, Value: h.Value})
+				headers = append(headers, event.Header{Name: h.Key, Value: h.Value})
 			}
 			held[r.Partition] = append(held[r.Partition], relaytest.SinkRecord{Offset: r.Offset, Key: r.Key, Value: r.Value, Headers: headers})
 		})
@@ -52,9 +52,9 @@ func ReadCommitted(t testing.TB, seed, topic string) [][]relaytest.SinkRecord {
 	for p, records := range CommittedRecords(t, seed, topic) {
 		held = append(held, nil)
 		for _, r := range records {
-			var headers []relay.Header
+			var headers []event.Header
 			for _, h := range r.Headers {
-				headers = append(headers, relay.Header{Name: h.Key, Value: h.Value})
+				headers = append(headers, event.Header{Name: h.Key, Value: h.Value})
 			}
 			held[p] = append(held[p], relaytest.SinkRecord{Offset: r.Offset, Key: r.Key, Value: r.Value, Headers: headers})
 		}

@@ -72,8 +72,8 @@ var mayImport = map[string][]string{
 // layers orders the packages of the relay module, as ARCHITECTURE.md does. A package may import those of its own
 // layer and of earlier ones. A name covers its subpackages, unless they are listed themselves.
 var layers = [][]string{
-	{"internal/engine/gate", "internal/text", "internal/share", "internal/text/reload", "internal/task", "internal/event/markerr", "internal/event/rowtag", "internal/event/schedule", "internal/share/budget"},
-	{"internal/engine"}, // the engine
+	{"internal/engine/gate", "internal/text", "internal/share", "internal/text/reload", "internal/task", "internal/event", "internal/event/schedule", "internal/share/budget"},
+	{"internal/engine", "internal/record"}, // the engine
 	{"internal/source/db", "internal/observe/condition", "internal/observe/endpoints", "internal/record/partitioner", "internal/source/postgres/pgtable", "internal/deadfacts", "internal/devlink", "internal/source/lineage", "internal/kafka", "internal/source/table/mapping", "internal/source/table/state", "internal/event/preflight", "internal/text/httpaddr", "internal/source/cdc", "internal/tests/relaytest"},
 	{"internal/kafka/settings", "internal/kafka/progress"},
 	{"internal/kafka/conn"},

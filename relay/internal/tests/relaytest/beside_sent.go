@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // BesideSent measures reads with lanes beside rows that are done. A key is blocked at the bottom of the table, below
@@ -33,7 +33,7 @@ type BesidePace struct {
 type besideClient struct {
 	Store
 	t       testing.TB
-	blocked []relay.Blocked
+	blocked []event.Blocked
 	fetches int64
 }
 
@@ -97,7 +97,7 @@ type besideSamples struct {
 	reads []int64
 }
 
-func (s *besideSamples) add(c *besideClient) []*relay.Event {
+func (s *besideSamples) add(c *besideClient) []*event.Event {
 	c.t.Helper()
 	before, began := c.cost(besideCost{}), time.Now()
 	got := c.read()
@@ -114,15 +114,15 @@ func (s *besideSamples) median() (time.Duration, besideCost) {
 func (b BesideSent) takeOver(t testing.TB, low string) *besideClient {
 	t.Helper()
 	c := &besideClient{Store: b.Open(), t: t}
-	var own []relay.OwnLane
+	var own []event.OwnLane
 	for lane := range b.Lanes {
-		own = append(own, relay.OwnLane{Lane: lane, Low: low})
+		own = append(own, event.OwnLane{Lane: lane, Low: low})
 	}
 	require.NoError(t, c.Own(t.Context(), own))
 	ds, err := c.Doubts(t.Context(), 1000)
 	require.NoError(t, err)
 	require.Len(t, ds, 1)
-	c.blocked = []relay.Blocked{{Key: ds[0].Key, Head: ds[0].Row}}
+	c.blocked = []event.Blocked{{Key: ds[0].Key, Head: ds[0].Row}}
 	for {
 		got := c.read()
 		require.Empty(t, got.Events)
@@ -132,19 +132,19 @@ func (b BesideSent) takeOver(t testing.TB, low string) *besideClient {
 	}
 }
 
-func (c *besideClient) read(reopened ...relay.Blocked) relay.Fetched {
+func (c *besideClient) read(reopened ...event.Blocked) event.Fetched {
 	c.t.Helper()
 	c.fetches++
-	got, err := c.Fetch(c.t.Context(), relay.Fetch{Limit: 2000, MaxBytes: 8 << 20, Blocked: c.blocked, Reopened: reopened})
+	got, err := c.Fetch(c.t.Context(), event.Fetch{Limit: 2000, MaxBytes: 8 << 20, Blocked: c.blocked, Reopened: reopened})
 	require.NoError(c.t, err)
 	return got
 }
 
-func (c *besideClient) sent(evs []*relay.Event) {
+func (c *besideClient) sent(evs []*event.Event) {
 	c.t.Helper()
-	outs := make([]relay.Outcome, len(evs))
+	outs := make([]event.Outcome, len(evs))
 	for i, e := range evs {
-		outs[i] = relay.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: relay.StateSent}
+		outs[i] = event.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: event.StateSent}
 	}
 	lost, err := c.Settle(c.t.Context(), outs)
 	require.NoError(c.t, err)
@@ -153,12 +153,12 @@ func (c *besideClient) sent(evs []*relay.Event) {
 
 func (c *besideClient) reopen() time.Duration {
 	c.t.Helper()
-	_, _, err := c.Discard(c.t.Context(), relay.Filter{EventIDs: []string{"dead"}}, "not needed", false)
+	_, _, err := c.Discard(c.t.Context(), event.Filter{EventIDs: []string{"dead"}}, "not needed", false)
 	require.NoError(c.t, err)
 	began := time.Now()
 	opened := c.blocked
 	c.blocked = nil
-	var came []*relay.Event
+	var came []*event.Event
 	for len(came) < 2 {
 		require.Less(c.t, time.Since(began), 10*time.Minute)
 		came = append(came, c.read(opened...).Events...)

@@ -8,42 +8,42 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// Counts implements relay.Admin.
-func (s *FakeStore) Counts(ctx context.Context, bound int) (relay.Counts, error) {
+// Counts implements event.Admin.
+func (s *FakeStore) Counts(ctx context.Context, bound int) (event.Counts, error) {
 	if _, err := s.enter(ctx, "Counts"); err != nil {
-		return relay.Counts{}, err
+		return event.Counts{}, err
 	}
 	defer s.db.mu.Unlock()
-	by := map[relay.State]int{}
+	by := map[event.State]int{}
 	keys := map[string]bool{}
-	var c relay.Counts
+	var c event.Counts
 	for _, r := range s.db.rows {
 		if s.scheduled(r) {
-			by[relay.StateScheduled]++
+			by[event.StateScheduled]++
 			continue
 		}
 		by[r.shown()]++
 		if key := r.key(); key != nil && s.blocks(r) {
 			keys[*key] = true
 		}
-		if r.state == relay.StateNew && r.due.After(r.created) {
+		if r.state == event.StateNew && r.due.After(r.created) {
 			c.OldestPendingAge = max(c.OldestPendingAge, s.db.now().Sub(r.due))
-		} else if r.state != relay.StateDead {
+		} else if r.state != event.StateDead {
 			c.OldestPendingAge = max(c.OldestPendingAge, s.db.now().Sub(r.created))
 		}
 	}
-	count := func(n int) relay.Count { return relay.Count{Value: int64(min(n, bound)), Exact: n <= bound} }
-	c.New, c.Sending = count(by[relay.StateNew]), count(by[relay.StateSending])
-	c.Failed, c.Dead = count(by[relay.StateFailed]), count(by[relay.StateDead])
-	c.Scheduled, c.BlockedKeys = count(by[relay.StateScheduled]), count(len(keys))
+	count := func(n int) event.Count { return event.Count{Value: int64(min(n, bound)), Exact: n <= bound} }
+	c.New, c.Sending = count(by[event.StateNew]), count(by[event.StateSending])
+	c.Failed, c.Dead = count(by[event.StateFailed]), count(by[event.StateDead])
+	c.Scheduled, c.BlockedKeys = count(by[event.StateScheduled]), count(len(keys))
 	return c, nil
 }
 
-// List implements relay.Admin.
-func (s *FakeStore) List(ctx context.Context, f relay.Filter) ([]relay.EventRow, error) {
+// List implements event.Admin.
+func (s *FakeStore) List(ctx context.Context, f event.Filter) ([]event.EventRow, error) {
 	if _, err := s.enter(ctx, "List"); err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (s *FakeStore) List(ctx context.Context, f relay.Filter) ([]relay.EventRow,
 	if f.Limit == 0 {
 		f.Limit = 50
 	}
-	out := []relay.EventRow{}
+	out := []event.EventRow{}
 	for _, r := range s.matching(f) {
 		row := s.eventRow(r)
 		row.Payload = nil
@@ -63,54 +63,54 @@ func (s *FakeStore) List(ctx context.Context, f relay.Filter) ([]relay.EventRow,
 	return out, nil
 }
 
-// Get implements relay.Admin.
-func (s *FakeStore) Get(ctx context.Context, eventID string) (relay.EventRow, bool, error) {
+// Get implements event.Admin.
+func (s *FakeStore) Get(ctx context.Context, eventID string) (event.EventRow, bool, error) {
 	if _, err := s.enter(ctx, "Get"); err != nil {
-		return relay.EventRow{}, false, err
+		return event.EventRow{}, false, err
 	}
 	defer s.db.mu.Unlock()
 	r := s.db.event(eventID)
 	if r == nil {
-		return relay.EventRow{}, false, nil
+		return event.EventRow{}, false, nil
 	}
 	return s.eventRow(r), true, nil
 }
 
-// Retry implements relay.Admin.
-func (s *FakeStore) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, skipped int64, err error) {
+// Retry implements event.Admin.
+func (s *FakeStore) Retry(ctx context.Context, f event.Filter, dryRun bool) (done, skipped int64, err error) {
 	return s.act(ctx, "Retry", f, dryRun, func(r *fakeRow) bool {
-		return s.selectsScheduled(r, f) || s.claimExpired(r) || r.state == relay.StateFailed || r.state == relay.StateDead && (!r.discarded() || len(f.EventIDs) > 0)
+		return s.selectsScheduled(r, f) || s.claimExpired(r) || r.state == event.StateFailed || r.state == event.StateDead && (!r.discarded() || len(f.EventIDs) > 0)
 	}, func(r *fakeRow) {
-		if r.state != relay.StateNew {
-			s.db.put(r, relay.StateFailed)
+		if r.state != event.StateNew {
+			s.db.put(r, event.StateFailed)
 		}
 		r.attempts, r.due = 0, s.db.now()
 	})
 }
 
-// Discard implements relay.Admin.
-func (s *FakeStore) Discard(ctx context.Context, f relay.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
+// Discard implements event.Admin.
+func (s *FakeStore) Discard(ctx context.Context, f event.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
 	return s.act(ctx, "Discard", f, dryRun, func(r *fakeRow) bool {
-		return s.selectsScheduled(r, f) || r.state == relay.StateDead && !r.discarded() || s.claimExpired(r) && len(f.EventIDs)+len(f.States) > 0
+		return s.selectsScheduled(r, f) || r.state == event.StateDead && !r.discarded() || s.claimExpired(r) && len(f.EventIDs)+len(f.States) > 0
 	}, func(r *fakeRow) {
-		if r.state != relay.StateDead {
-			s.db.put(r, relay.StateDead)
+		if r.state != event.StateDead {
+			s.db.put(r, event.StateDead)
 		}
 		r.lastError = clean("discarded: " + reason + " | " + r.lastError)
 	})
 }
 
-// KeepsDiscarded implements relay.Admin: there is a last_error.
+// KeepsDiscarded implements event.Admin: there is a last_error.
 func (s *FakeStore) KeepsDiscarded() bool { return true }
 
-func (s *FakeStore) act(ctx context.Context, op string, f relay.Filter, dryRun bool, applies func(*fakeRow) bool, do func(*fakeRow)) (done, skipped int64, err error) {
+func (s *FakeStore) act(ctx context.Context, op string, f event.Filter, dryRun bool, applies func(*fakeRow) bool, do func(*fakeRow)) (done, skipped int64, err error) {
 	if _, err := s.enter(ctx, op); err != nil {
 		return 0, 0, err
 	}
 	defer s.db.mu.Unlock()
 	for _, r := range s.matching(f) {
 		if !applies(r) {
-			if r.state != relay.StateSent || len(f.EventIDs) > 0 || len(f.States) > 0 {
+			if r.state != event.StateSent || len(f.EventIDs) > 0 || len(f.States) > 0 {
 				skipped++
 			}
 			continue
@@ -123,13 +123,13 @@ func (s *FakeStore) act(ctx context.Context, op string, f relay.Filter, dryRun b
 	return done, skipped, nil
 }
 
-func (s *FakeStore) eventRow(r *fakeRow) relay.EventRow {
-	return relay.EventRow{Event: s.read(r), Status: string(r.state), NextRetryAt: r.due.UTC(), LastError: r.lastError,
-		SentAt: r.sent, Receipt: r.receipt, Discarded: r.state == relay.StateDead && r.discarded()}
+func (s *FakeStore) eventRow(r *fakeRow) event.EventRow {
+	return event.EventRow{Event: s.read(r), Status: string(r.state), NextRetryAt: r.due.UTC(), LastError: r.lastError,
+		SentAt: r.sent, Receipt: r.receipt, Discarded: r.state == event.StateDead && r.discarded()}
 }
 
 // matching returns rows of the filter in row order.
-func (s *FakeStore) matching(f relay.Filter) []*fakeRow {
+func (s *FakeStore) matching(f event.Filter) []*fakeRow {
 	var all []*fakeRow
 	for _, rows := range s.db.byEvent {
 		all = append(all, rows...)
@@ -143,14 +143,14 @@ func (s *FakeStore) matching(f relay.Filter) []*fakeRow {
 	return all
 }
 
-func (s *FakeStore) matches(r *fakeRow, f relay.Filter) bool {
+func (s *FakeStore) matches(r *fakeRow, f event.Filter) bool {
 	is := func(want, got string) bool { return want == "" || want == got }
 	key := ""
 	if k := r.key(); k != nil {
 		key = *k
 	}
-	return (len(f.States) == 0 || slices.Contains(f.States, r.shown()) || slices.Contains(f.States, relay.StateAbandoned) && s.claimExpired(r) ||
-		slices.Contains(f.States, relay.StateScheduled) && s.scheduled(r)) &&
+	return (len(f.States) == 0 || slices.Contains(f.States, r.shown()) || slices.Contains(f.States, event.StateAbandoned) && s.claimExpired(r) ||
+		slices.Contains(f.States, event.StateScheduled) && s.scheduled(r)) &&
 		(len(f.EventIDs) == 0 || slices.Contains(f.EventIDs, r.EventID)) &&
 		is(f.Type, r.Type) && is(f.AggregateType, r.AggregateType) && is(f.Key, key) && is(f.Topic, r.Topic) &&
 		(f.Since == time.Duration(0) || s.db.now().Sub(r.created) <= f.Since) &&
@@ -160,9 +160,9 @@ func (s *FakeStore) matches(r *fakeRow, f relay.Filter) bool {
 func (s *FakeStore) claimExpired(r *fakeRow) bool { return (&pick{s: s}).abandoned(r) }
 
 func (s *FakeStore) scheduled(r *fakeRow) bool {
-	return r.state == relay.StateNew && r.due.After(s.db.now())
+	return r.state == event.StateNew && r.due.After(s.db.now())
 }
 
-func (s *FakeStore) selectsScheduled(r *fakeRow, f relay.Filter) bool {
-	return s.scheduled(r) && (len(f.EventIDs) > 0 || slices.Contains(f.States, relay.StateScheduled))
+func (s *FakeStore) selectsScheduled(r *fakeRow, f event.Filter) bool {
+	return s.scheduled(r) && (len(f.EventIDs) > 0 || slices.Contains(f.States, event.StateScheduled))
 }

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // FakeDB is an outbox table in memory, with transactions, sessions and a clock of its own. It stands in
@@ -33,7 +33,7 @@ type fakeRow struct {
 	NewRow
 	id        int64
 	malformed error
-	state     relay.State
+	state     event.State
 	attempts  int
 	due       time.Time // next_retry_at; zero is NULL
 	token     string    // the claim, while SENDING
@@ -42,19 +42,19 @@ type fakeRow struct {
 	lastError string
 	created   time.Time
 	sent      time.Time
-	receipt   *relay.Receipt
+	receipt   *event.Receipt
 }
 
 // FakeRow is what a FakeDB shows of one row.
 type FakeRow struct {
-	ID        relay.RowID
+	ID        event.RowID
 	EventID   string
 	Key       *string // nil without a key
-	State     relay.State
+	State     event.State
 	Attempts  int
 	DueAt     time.Time // next_retry_at by the database's clock; zero for NULL
 	LastError string
-	Receipt   *relay.Receipt
+	Receipt   *event.Receipt
 	Reclaims  int // how often an abandoned claim on it was taken over
 }
 
@@ -92,7 +92,7 @@ func (tx *FakeTx) insert(r NewRow, malformed error) {
 	defer tx.db.mu.Unlock()
 	tx.db.lastID++
 	tx.db.open[tx.db.lastID] = true
-	tx.rows = append(tx.rows, &fakeRow{NewRow: r, id: tx.db.lastID, malformed: malformed, state: relay.StateNew, created: tx.db.now()})
+	tx.rows = append(tx.rows, &fakeRow{NewRow: r, id: tx.db.lastID, malformed: malformed, state: event.StateNew, created: tx.db.now()})
 }
 
 // Commit makes the rows visible, all at once. It does nothing on a transaction that has ended.
@@ -180,7 +180,7 @@ func (db *FakeDB) find(id int64) (int, bool) {
 }
 
 // row returns a row that is not SENT, or nil.
-func (db *FakeDB) row(id relay.RowID) *fakeRow {
+func (db *FakeDB) row(id event.RowID) *fakeRow {
 	n, err := strconv.ParseInt(string(id), 10, 64)
 	if err != nil {
 		return nil
@@ -199,25 +199,25 @@ func (db *FakeDB) event(eventID string) *fakeRow {
 }
 
 // put changes a row's state, and keeps rows to those that are not SENT.
-func (db *FakeDB) put(r *fakeRow, s relay.State) {
+func (db *FakeDB) put(r *fakeRow, s event.State) {
 	i, listed := db.find(r.id)
 	switch {
-	case s == relay.StateSent && listed:
+	case s == event.StateSent && listed:
 		db.rows = slices.Delete(db.rows, i, i+1)
-	case s != relay.StateSent && !listed:
+	case s != event.StateSent && !listed:
 		db.rows = slices.Insert(db.rows, i, r)
 	}
 	r.state = s
 }
 
 func (db *FakeDB) delete(r *fakeRow) {
-	db.put(r, relay.StateSent)
+	db.put(r, event.StateSent)
 	db.byEvent[r.EventID] = slices.DeleteFunc(db.byEvent[r.EventID], func(x *fakeRow) bool { return x == r })
 }
 
-func rowID(id int64) relay.RowID { return relay.RowID(strconv.FormatInt(id, 10)) }
+func rowID(id int64) event.RowID { return event.RowID(strconv.FormatInt(id, 10)) }
 
-func (r *fakeRow) rowID() relay.RowID { return rowID(r.id) }
+func (r *fakeRow) rowID() event.RowID { return rowID(r.id) }
 
 // key is COALESCE(message_key, aggregate_id); nil for neither.
 func (r *fakeRow) key() *string {

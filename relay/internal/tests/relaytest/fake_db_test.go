@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // fakeTable lets the conformance suite try the fake store.
@@ -13,7 +13,7 @@ type fakeTable struct {
 	o  FakeStoreOptions
 }
 
-func (f fakeTable) Open(_ context.Context, o relay.StoreOptions) (Store, error) {
+func (f fakeTable) Open(_ context.Context, o event.StoreOptions) (Store, error) {
 	opts := f.o
 	opts.StoreOptions = o
 	return f.db.Open(opts), nil
@@ -47,7 +47,7 @@ func (f fakeTable) Edit(t *testing.T, eventID string, e Edit) {
 // database would hide bugs.
 func TestFakeStore_Conformance(t *testing.T) {
 	t.Parallel()
-	harness := func(o FakeStoreOptions, claims ...relay.ClaimMode) Harness {
+	harness := func(o FakeStoreOptions, claims ...event.ClaimMode) Harness {
 		return Harness{
 			Table:  func(*testing.T) Table { return fakeTable{NewFakeDB(), o} },
 			Claims: claims,
@@ -56,10 +56,10 @@ func TestFakeStore_Conformance(t *testing.T) {
 	}
 	t.Run("by index", func(t *testing.T) {
 		t.Parallel()
-		RunStore(t, harness(FakeStoreOptions{}, relay.ClaimSingle, relay.ClaimRows, relay.ClaimLanes))
+		RunStore(t, harness(FakeStoreOptions{}, event.ClaimSingle, event.ClaimRows, event.ClaimLanes))
 	})
 	t.Run("by cursor", func(t *testing.T) {
 		t.Parallel()
-		RunStore(t, harness(FakeStoreOptions{Cursor: true}, relay.ClaimSingle, relay.ClaimLanes))
+		RunStore(t, harness(FakeStoreOptions{Cursor: true}, event.ClaimSingle, event.ClaimLanes))
 	})
 }

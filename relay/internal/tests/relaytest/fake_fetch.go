@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // cursor is how far a scan by cursor has come, and what it must not forget below.
@@ -31,20 +31,20 @@ func (c cursor) clone() cursor {
 // pick is one Fetch under way.
 type pick struct {
 	s    *FakeStore
-	f    relay.Fetch
-	busy map[relay.RowID]bool
-	head map[string]relay.RowID // by blocked key
+	f    event.Fetch
+	busy map[event.RowID]bool
+	head map[string]event.RowID // by blocked key
 	next cursor                 // becomes the store's once the answer has arrived
 	rows []*fakeRow
 }
 
-// Fetch implements relay.Store.
-func (s *FakeStore) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+// Fetch implements event.Store.
+func (s *FakeStore) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	s.fetching.Store(true)
 	defer s.fetching.Store(false)
 	fault, err := s.enter(ctx, "Fetch")
 	if err != nil {
-		return relay.Fetched{}, err
+		return event.Fetched{}, err
 	}
 	got, err := s.fetch(f, fault)
 	s.db.mu.Unlock()
@@ -52,8 +52,8 @@ func (s *FakeStore) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, er
 	return got, err
 }
 
-func (s *FakeStore) fetch(f relay.Fetch, fault FakeFault) (relay.Fetched, error) {
-	p := &pick{s: s, f: f, busy: map[relay.RowID]bool{}, head: map[string]relay.RowID{}, next: s.cursor.clone()}
+func (s *FakeStore) fetch(f event.Fetch, fault FakeFault) (event.Fetched, error) {
+	p := &pick{s: s, f: f, busy: map[event.RowID]bool{}, head: map[string]event.RowID{}, next: s.cursor.clone()}
 	for _, row := range f.Busy {
 		p.busy[row] = true
 	}
@@ -63,7 +63,7 @@ func (s *FakeStore) fetch(f relay.Fetch, fault FakeFault) (relay.Fetched, error)
 	p.candidates()
 	got := p.answer()
 	if fault.After != nil {
-		return relay.Fetched{}, fmt.Errorf("Fetch: %w", fault.After)
+		return event.Fetched{}, fmt.Errorf("Fetch: %w", fault.After)
 	}
 	s.cursor = p.next
 	return got, nil
@@ -86,18 +86,18 @@ func (p *pick) candidates() {
 func (p *pick) due(r *fakeRow) bool {
 	due := false
 	switch r.state {
-	case relay.StateNew:
+	case event.StateNew:
 		due = (!p.s.o.Cursor || p.isHead(r) && p.headMayCome(r)) && !r.due.After(p.s.db.now())
-	case relay.StateFailed:
+	case event.StateFailed:
 		due = !r.due.After(p.s.db.now())
-	case relay.StateSending:
+	case event.StateSending:
 		due = p.abandoned(r)
 	}
 	return due && p.s.mine(r) // last: it hashes the key
 }
 
 func (p *pick) abandoned(r *fakeRow) bool {
-	return r.state == relay.StateSending && p.s.db.now().Sub(r.claimed).Abs() > p.s.o.ClaimTimeout
+	return r.state == event.StateSending && p.s.db.now().Sub(r.claimed).Abs() > p.s.o.ClaimTimeout
 }
 
 func (p *pick) isHead(r *fakeRow) bool {
@@ -119,7 +119,7 @@ func (p *pick) mayCome(r *fakeRow) bool {
 
 // headMayCome says whether a head has failed before; with claims it may be NEW again since.
 func (p *pick) headMayCome(r *fakeRow) bool {
-	return r.state != relay.StateNew || !r.due.IsZero() || p.s.o.NewHeads
+	return r.state != event.StateNew || !r.due.IsZero() || p.s.o.NewHeads
 }
 
 func (p *pick) shut(r *fakeRow) bool {
@@ -142,7 +142,7 @@ func (p *pick) scan() {
 	}
 	for key, low := range p.next.below { // it waited when another relay had it
 		if _, shut := p.head[key]; !shut {
-			p.reopen(relay.Blocked{Key: key, Head: rowID(low)})
+			p.reopen(event.Blocked{Key: key, Head: rowID(low)})
 		}
 	}
 	for _, r := range p.s.db.rows {
@@ -153,7 +153,7 @@ func (p *pick) scan() {
 		}
 		delete(p.next.gaps, r.id)
 		switch {
-		case r.state != relay.StateNew || p.busy[r.rowID()] || !p.s.mine(r):
+		case r.state != event.StateNew || p.busy[r.rowID()] || !p.s.mine(r):
 			delete(p.next.again, r.id)
 		case p.shut(r):
 			delete(p.next.again, r.id)
@@ -200,7 +200,7 @@ func (p *pick) passOver(r *fakeRow) {
 	}
 }
 
-func (p *pick) reopen(b relay.Blocked) {
+func (p *pick) reopen(b event.Blocked) {
 	from := p.next.at + 1
 	if low, known := p.next.below[b.Key]; known {
 		from = low
@@ -222,8 +222,8 @@ func (p *pick) reopen(b relay.Blocked) {
 }
 
 // answer cuts what was found to the limits, claims it where claims are written, and reads it.
-func (p *pick) answer() relay.Fetched {
-	var got relay.Fetched
+func (p *pick) answer() event.Fetched {
+	var got event.Fetched
 	var bytes int64
 	last, cut := p.s.cut, int64(0)
 	for i, r := range p.rows {
@@ -236,7 +236,7 @@ func (p *pick) answer() relay.Fetched {
 			got.More, cut = true, r.id
 			if cut == last && p.firstOfKey(i) {
 				// Smaller rows that are due again and again must not keep a big one away.
-				got.Events, cut = []*relay.Event{&e}, 0
+				got.Events, cut = []*event.Event{&e}, 0
 			}
 			break
 		}
@@ -252,7 +252,7 @@ func (p *pick) answer() relay.Fetched {
 
 // doubts are rows in doubt that the relay does not know of, as far as it must: those with a later event of their key
 // in the answer.
-func (p *pick) doubts(evs []*relay.Event) (ds []relay.Doubt) {
+func (p *pick) doubts(evs []*event.Event) (ds []event.Doubt) {
 	last := map[string]int64{}
 	for i := range evs {
 		if evs[i].Key != nil {
@@ -261,8 +261,8 @@ func (p *pick) doubts(evs []*relay.Event) (ds []relay.Doubt) {
 	}
 	for _, r := range p.s.db.rows {
 		key := r.key()
-		if key == nil || r.id >= last[*key] || p.s.o.Claim == relay.ClaimRows || !p.s.blocksOrClaimed(r) || p.busy[r.rowID()] || p.shut(r) ||
-			slices.ContainsFunc(evs, func(e *relay.Event) bool { return e.Row == r.rowID() }) {
+		if key == nil || r.id >= last[*key] || p.s.o.Claim == event.ClaimRows || !p.s.blocksOrClaimed(r) || p.busy[r.rowID()] || p.shut(r) ||
+			slices.ContainsFunc(evs, func(e *event.Event) bool { return e.Row == r.rowID() }) {
 			continue
 		}
 		ds = append(ds, p.s.doubt(r))
@@ -275,10 +275,10 @@ func (p *pick) firstOfKey(i int) bool {
 	return key == nil || !slices.ContainsFunc(p.rows[:i], func(r *fakeRow) bool { return r.key() != nil && *r.key() == *key })
 }
 
-func (p *pick) took(got *relay.Fetched, e *relay.Event) {
+func (p *pick) took(got *event.Fetched, e *event.Event) {
 	r := p.s.db.row(e.Row)
 	delete(p.next.again, r.id)
-	if p.s.o.Claim != relay.ClaimRows {
+	if p.s.o.Claim != event.ClaimRows {
 		p.next.out[r.id] = true
 		return
 	}
@@ -288,12 +288,12 @@ func (p *pick) took(got *relay.Fetched, e *relay.Event) {
 	}
 	p.s.db.claims++
 	r.token, r.claimed = fmt.Sprintf("%s-%d", p.s.o.Relay, p.s.db.claims), p.s.db.now()
-	p.s.db.put(r, relay.StateSending)
-	e.State, e.Claim = relay.StateSending, r.token
+	p.s.db.put(r, event.StateSending)
+	e.State, e.Claim = event.StateSending, r.token
 }
 
-func (s *FakeStore) read(r *fakeRow) relay.Event {
-	e := relay.Event{
+func (s *FakeStore) read(r *fakeRow) event.Event {
+	e := event.Event{
 		Row: r.rowID(), State: r.state, ID: r.EventID, AggregateType: r.AggregateType, AggregateID: r.AggregateID,
 		Type: r.Type, Topic: r.Topic, Payload: r.Payload, RetryCount: r.attempts,
 		CreatedAt: r.created.UTC(), Age: s.db.now().Sub(r.created), Malformed: r.malformed,

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // FakeGroup shares lanes as a Kafka consumer group does: members that stop beating are expelled after the
@@ -28,7 +28,7 @@ type FakeGroup struct {
 }
 
 // fakeProgress is what one transaction notes of one lane.
-type fakeProgress struct{ rows []relay.SentRow }
+type fakeProgress struct{ rows []event.SentRow }
 
 // NewFakeGroup makes a group over so many lanes.
 func NewFakeGroup(k *FakeKafka, lanes int32, session, rebalance time.Duration) *FakeGroup {
@@ -39,7 +39,7 @@ func NewFakeGroup(k *FakeKafka, lanes int32, session, rebalance time.Duration) *
 // FakeMember is one relay's part in a FakeGroup.
 type FakeMember struct {
 	g *FakeGroup
-	k relay.LaneKeeper // set by Run
+	k event.LaneKeeper // set by Run
 
 	// guarded by g.mu
 	joined   bool
@@ -50,7 +50,7 @@ type FakeMember struct {
 	cut      context.CancelFunc
 }
 
-var _ relay.Lanes = (*FakeMember)(nil)
+var _ event.Lanes = (*FakeMember)(nil)
 
 // Member makes a relay's part.
 func (g *FakeGroup) Member() *FakeMember {
@@ -137,7 +137,7 @@ func (m *FakeMember) leave() {
 
 // holds says whether the group knows the member as the owner of all the lanes, and the member has taken them:
 // what it began before it lost a lane must not pass for what it does since it has it again. g.mu is held.
-func (m *FakeMember) holds(lanes map[int32][]relay.SentRow) bool {
+func (m *FakeMember) holds(lanes map[int32][]event.SentRow) bool {
 	for lane := range lanes {
 		if m.g.owner[lane] != m || !m.ready[lane] {
 			return false
@@ -146,8 +146,8 @@ func (m *FakeMember) holds(lanes map[int32][]relay.SentRow) bool {
 	return m.joined
 }
 
-// Run implements relay.Lanes.
-func (m *FakeMember) Run(ctx context.Context, k relay.LaneKeeper) error {
+// Run implements event.Lanes.
+func (m *FakeMember) Run(ctx context.Context, k event.LaneKeeper) error {
 	alive, cut := context.WithCancel(ctx)
 	defer cut()
 	g := m.g
@@ -174,7 +174,7 @@ func (m *FakeMember) Run(ctx context.Context, k relay.LaneKeeper) error {
 	return nil
 }
 
-// Settled implements relay.Lanes.
+// Settled implements event.Lanes.
 func (m *FakeMember) Settled() bool {
 	m.g.mu.Lock()
 	defer m.g.mu.Unlock()
@@ -203,7 +203,7 @@ func (m *FakeMember) keep(lane int32) {
 }
 
 // step does what is next, or waits.
-func (m *FakeMember) step(ctx context.Context, k relay.LaneKeeper) {
+func (m *FakeMember) step(ctx context.Context, k event.LaneKeeper) {
 	g := m.g
 	g.mu.Lock()
 	changed := g.changed
@@ -239,7 +239,7 @@ func (m *FakeMember) step(ctx context.Context, k relay.LaneKeeper) {
 		m.give(ctx, k, give)
 		return
 	}
-	var take []relay.TakenLane
+	var take []event.TakenLane
 	for _, lane := range want {
 		if o := g.owner[lane]; o == nil || o == m && !m.ready[lane] {
 			g.owner[lane] = m
@@ -255,15 +255,15 @@ func (m *FakeMember) step(ctx context.Context, k relay.LaneKeeper) {
 }
 
 // left is what earlier owners left of a lane. g.mu is held.
-func (g *FakeGroup) left(lane int32) relay.TakenLane {
-	t := relay.TakenLane{Lane: lane, Low: g.low[lane]}
+func (g *FakeGroup) left(lane int32) event.TakenLane {
+	t := event.TakenLane{Lane: lane, Low: g.low[lane]}
 	for _, p := range g.sent[lane] {
 		t.Sent = append(t.Sent, p.rows...)
 	}
 	return t
 }
 
-func (m *FakeMember) take(ctx context.Context, k relay.LaneKeeper, lanes []relay.TakenLane) {
+func (m *FakeMember) take(ctx context.Context, k event.LaneKeeper, lanes []event.TakenLane) {
 	err := k.Take(ctx, lanes)
 	g := m.g
 	g.mu.Lock()
@@ -296,7 +296,7 @@ func (m *FakeMember) take(ctx context.Context, k relay.LaneKeeper, lanes []relay
 }
 
 // give is called with g.mu held and gives it back.
-func (m *FakeMember) give(ctx context.Context, k relay.LaneKeeper, lanes []int32) {
+func (m *FakeMember) give(ctx context.Context, k event.LaneKeeper, lanes []int32) {
 	g := m.g
 	for _, lane := range lanes {
 		m.keep(lane)

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // FakeKafka is a cluster in memory: topics that hold what was written to them. Its methods may be
@@ -21,8 +21,8 @@ type FakeKafka struct {
 
 // FakeRecord is a record in a topic.
 type FakeRecord struct {
-	Record  relay.Record
-	Receipt relay.Receipt
+	Record  event.Record
+	Receipt event.Receipt
 	At      time.Time
 	Acked   bool // the producer was told
 }
@@ -73,23 +73,23 @@ func (r FakeRecord) Header(name string) string {
 	return ""
 }
 
-func (k *FakeKafka) append(topic string, partition int32, r relay.Record) relay.Receipt {
+func (k *FakeKafka) append(topic string, partition int32, r event.Record) event.Receipt {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p := k.topics[topic][partition]
-	at := relay.Receipt{Topic: topic, Partition: partition, Offset: int64(len(p))}
+	at := event.Receipt{Topic: topic, Partition: partition, Offset: int64(len(p))}
 	k.topics[topic][partition] = append(p, FakeRecord{Record: r, Receipt: at, At: time.Now()})
 	return at
 }
 
-func (k *FakeKafka) acked(r relay.Receipt) {
+func (k *FakeKafka) acked(r event.Receipt) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.topics[r.Topic][r.Partition][r.Offset].Acked = true
 }
 
 // partition chooses where a record goes.
-func (k *FakeKafka) partition(r *relay.Record) int32 {
+func (k *FakeKafka) partition(r *event.Record) int32 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.topics[r.Topic] == nil {

@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// Own implements relay.LaneStore. It panics when a Fetch is under way, which no relay may do.
-func (s *FakeStore) Own(ctx context.Context, lanes []relay.OwnLane) error {
+// Own implements event.LaneStore. It panics when a Fetch is under way, which no relay may do.
+func (s *FakeStore) Own(ctx context.Context, lanes []event.OwnLane) error {
 	if s.fetching.Load() {
 		panic("Own was called while a Fetch was under way")
 	}
@@ -62,7 +62,7 @@ func (s *FakeStore) beginAt(from int64, waits []int64) {
 	s.cursor.at = max(from-1, 0)
 }
 
-// Low implements relay.LaneStore: without a cursor there is none.
+// Low implements event.LaneStore: without a cursor there is none.
 func (s *FakeStore) Low() string {
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
@@ -98,7 +98,7 @@ func (s *FakeStore) ends(c cursor) (low int64, waits []int64) {
 		low = min(low, id)
 	}
 	for _, r := range s.db.rows {
-		if r.id < low && r.state == relay.StateNew && s.mine(r) && !c.waits(r) {
+		if r.id < low && r.state == event.StateNew && s.mine(r) && !c.waits(r) {
 			low = r.id
 		}
 	}
@@ -126,7 +126,7 @@ func (c *cursor) waits(r *fakeRow) bool {
 
 // mine says whether the row is of a lane that this store reads.
 func (s *FakeStore) mine(r *fakeRow) bool {
-	if s.o.Claim != relay.ClaimLanes {
+	if s.o.Claim != event.ClaimLanes {
 		return true
 	}
 	if len(s.lanes) == 0 {
@@ -136,21 +136,21 @@ func (s *FakeStore) mine(r *fakeRow) bool {
 	if key := r.key(); key != nil {
 		text = *key
 	}
-	_, own := s.lanes[relay.LaneOf(text, s.o.Lanes)]
+	_, own := s.lanes[event.LaneOf(text, s.o.Lanes)]
 	return own
 }
 
-// Unsettled implements relay.LaneStore.
-func (s *FakeStore) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.UnsettledRow, error) {
+// Unsettled implements event.LaneStore.
+func (s *FakeStore) Unsettled(ctx context.Context, rows []event.RowID) ([]event.UnsettledRow, error) {
 	f, err := s.enter(ctx, "Unsettled")
 	if err != nil {
 		return nil, err
 	}
 	defer s.db.mu.Unlock()
-	var out []relay.UnsettledRow
+	var out []event.UnsettledRow
 	for _, id := range rows {
 		if r := s.db.row(id); r != nil && r.unsettled() {
-			out = append(out, relay.UnsettledRow{Row: id, EventID: r.EventID, State: r.state})
+			out = append(out, event.UnsettledRow{Row: id, EventID: r.EventID, State: r.state})
 		}
 	}
 	return out, f.After

@@ -7,24 +7,24 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
-var _ relay.Sink = (*FakeSink)(nil)
+var _ event.Sink = (*FakeSink)(nil)
 
 // FakeSinkOptions script what a FakeSink meets. Nil functions: nothing goes wrong. They are called from
 // several goroutines.
 type FakeSinkOptions struct {
 	Patience time.Duration // how long Write waits; defaults to 1 s
 	// Check is asked about each record before it is sent; a failure is reported at once.
-	Check func(r *relay.Record) *relay.Failure
+	Check func(r *event.Record) *event.Failure
 	// Latency is how long a partition takes to answer. Nil: no time at all.
 	Latency func(topic string, partition int32) time.Duration
 	// Silence says how long a partition will not answer, from now on. 0: it answers.
 	Silence func(topic string, partition int32) time.Duration
 	// Answer is asked when a record's turn comes. ClassRetriable and ClassPermanent refuse the record and
 	// hold back those of its key behind it; other classes fail all that is left for the partition.
-	Answer func(r *relay.Record, partition int32) *relay.Failure
+	Answer func(r *event.Record, partition int32) *event.Failure
 	// Written says how many of n records that fail with the partition, or are dropped at the end, were
 	// written all the same.
 	Written func(n int) int
@@ -32,7 +32,7 @@ type FakeSinkOptions struct {
 	Shuffle bool
 }
 
-// FakeSink is a producer on a FakeKafka. It obeys every sentence of relay.Sink.
+// FakeSink is a producer on a FakeKafka. It obeys every sentence of event.Sink.
 type FakeSink struct {
 	k *FakeKafka
 	o FakeSinkOptions
@@ -67,14 +67,14 @@ func (k *FakeKafka) Sink(o FakeSinkOptions) *FakeSink {
 type fakeFlight struct {
 	s      *FakeSink
 	to     place
-	recs   []relay.Record
+	recs   []event.Record
 	index  []int
-	report func(int, relay.Result)
+	report func(int, event.Result)
 	left   *sync.WaitGroup
 }
 
-// Write implements relay.Sink.
-func (s *FakeSink) Write(ctx context.Context, recs []relay.Record, report func(int, relay.Result)) {
+// Write implements event.Sink.
+func (s *FakeSink) Write(ctx context.Context, recs []event.Record, report func(int, event.Result)) {
 	s.turn <- struct{}{}
 	defer func() { <-s.turn }()
 	if s.isEnded() {
@@ -82,7 +82,7 @@ func (s *FakeSink) Write(ctx context.Context, recs []relay.Record, report func(i
 	}
 	if ctx.Err() != nil {
 		for i := range recs {
-			report(i, relay.Result{Failure: &relay.Failure{Class: relay.ClassUnavailable, Code: "CANCELLED", Text: "the relay stopped"}})
+			report(i, event.Result{Failure: &event.Failure{Class: event.ClassUnavailable, Code: "CANCELLED", Text: "the relay stopped"}})
 		}
 		return
 	}
@@ -107,7 +107,7 @@ func (s *FakeSink) Write(ctx context.Context, recs []relay.Record, report func(i
 		if bars(failure) && r.Key != nil {
 			held[topicKey{r.Topic, string(r.Key)}] = true
 		}
-		report(i, relay.Result{Failure: failure})
+		report(i, event.Result{Failure: failure})
 	}
 	s.launch(flights)
 	done := make(chan struct{})
@@ -123,11 +123,11 @@ func (s *FakeSink) Write(ctx context.Context, recs []relay.Record, report func(i
 }
 
 // bars says whether a failure holds back later records of the key.
-func bars(f *relay.Failure) bool {
-	return f.Class == relay.ClassRetriable || f.Class == relay.ClassPermanent
+func bars(f *event.Failure) bool {
+	return f.Class == event.ClassRetriable || f.Class == event.ClassPermanent
 }
 
-func (s *FakeSink) check(r *relay.Record, held map[topicKey]bool) *relay.Failure {
+func (s *FakeSink) check(r *event.Record, held map[topicKey]bool) *event.Failure {
 	if r.Key != nil && held[topicKey{r.Topic, string(r.Key)}] {
 		return heldBack(r.Topic)
 	}
@@ -137,8 +137,8 @@ func (s *FakeSink) check(r *relay.Record, held map[topicKey]bool) *relay.Failure
 	return s.o.Check(r)
 }
 
-func heldBack(topic string) *relay.Failure {
-	return &relay.Failure{Class: relay.ClassHeld, Code: "HELD", Text: "topic " + topic + ": an earlier record of the key was refused"}
+func heldBack(topic string) *event.Failure {
+	return &event.Failure{Class: event.ClassHeld, Code: "HELD", Text: "topic " + topic + ": an earlier record of the key was refused"}
 }
 
 // owing lists the partitions that owe an answer. A Write asks once: were a partition to answer between
@@ -153,11 +153,11 @@ func (s *FakeSink) owing() map[place]bool {
 	return owes
 }
 
-func busy(owes map[place]bool, to place) *relay.Failure {
+func busy(owes map[place]bool, to place) *event.Failure {
 	if !owes[to] {
 		return nil
 	}
-	return &relay.Failure{Class: relay.ClassUnavailable, Code: relay.CodePartitionBusy, Text: "topic " + to.topic + ": owes an answer"}
+	return &event.Failure{Class: event.ClassUnavailable, Code: event.CodePartitionBusy, Text: "topic " + to.topic + ": owes an answer"}
 }
 
 func (s *FakeSink) launch(flights map[place]*fakeFlight) {
@@ -227,7 +227,7 @@ func (f *fakeFlight) finish() {
 }
 
 type fakeResult struct {
-	relay.Result
+	event.Result
 	index int
 }
 
@@ -245,7 +245,7 @@ func (f *fakeFlight) land() []fakeResult {
 	held := map[string]bool{}
 	for i := range f.recs {
 		r := &f.recs[i]
-		failure := (*relay.Failure)(nil)
+		failure := (*event.Failure)(nil)
 		switch {
 		case r.Key != nil && held[string(r.Key)]:
 			failure = heldBack(r.Topic)
@@ -256,24 +256,24 @@ func (f *fakeFlight) land() []fakeResult {
 		case failure == nil:
 			receipt := s.k.append(f.to.topic, f.to.partition, *r)
 			s.k.acked(receipt)
-			out = append(out, fakeResult{relay.Result{Receipt: receipt}, f.index[i]})
+			out = append(out, fakeResult{event.Result{Receipt: receipt}, f.index[i]})
 			continue
 		case bars(failure):
 			held[string(r.Key)] = r.Key != nil
-		case failure.Class != relay.ClassHeld:
+		case failure.Class != event.ClassHeld:
 			f.writeSome(f.recs[i:], held)
 			for _, at := range f.index[i:] {
-				out = append(out, fakeResult{relay.Result{Failure: failure}, at})
+				out = append(out, fakeResult{event.Result{Failure: failure}, at})
 			}
 			return out
 		}
-		out = append(out, fakeResult{relay.Result{Failure: failure}, f.index[i]})
+		out = append(out, fakeResult{event.Result{Failure: failure}, f.index[i]})
 	}
 	return out
 }
 
 // writeSome writes records whose producer is not told; none behind a refused one of its key.
-func (f *fakeFlight) writeSome(recs []relay.Record, held map[string]bool) {
+func (f *fakeFlight) writeSome(recs []event.Record, held map[string]bool) {
 	if f.s.o.Written == nil {
 		return
 	}
@@ -284,7 +284,7 @@ func (f *fakeFlight) writeSome(recs []relay.Record, held map[string]bool) {
 	}
 }
 
-// Close implements relay.Sink.
+// Close implements event.Sink.
 func (s *FakeSink) Close(ctx context.Context) error {
 	var err error
 	for {

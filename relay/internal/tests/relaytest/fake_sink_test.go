@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // fakeCluster gives the conformance suite of sinks what a fake cluster has no notion of by itself:
@@ -31,12 +31,12 @@ func (c *fakeCluster) topic(_ *testing.T, partitions int32, maxBytes int) string
 	return name
 }
 
-func (c *fakeCluster) check(r *relay.Record) *relay.Failure {
+func (c *fakeCluster) check(r *event.Record) *event.Failure {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	limit, exists := c.limits[r.Topic]
-	refused := func(code, format string, args ...any) *relay.Failure {
-		return &relay.Failure{Class: relay.ClassPermanent, Code: code, Text: fmt.Sprintf(format, args...), Hint: "mend it"}
+	refused := func(code, format string, args ...any) *event.Failure {
+		return &event.Failure{Class: event.ClassPermanent, Code: code, Text: fmt.Sprintf(format, args...), Hint: "mend it"}
 	}
 	switch {
 	case r.Topic == "" || len(r.Topic) > 249 || strings.Contains(r.Topic, " "):
@@ -89,7 +89,7 @@ func TestFakeSink_Conformance(t *testing.T) {
 	t.Parallel()
 	c := &fakeCluster{kafka: NewFakeKafka(1), limits: map[string]int{}, silent: map[string]bool{}}
 	RunSink(t, SinkHarness{
-		Open: func(t *testing.T, wait time.Duration) relay.Sink {
+		Open: func(t *testing.T, wait time.Duration) event.Sink {
 			s := c.kafka.Sink(FakeSinkOptions{Patience: wait, Check: c.check, Silence: c.silence, Shuffle: true})
 			t.Cleanup(s.Kill)
 			return s

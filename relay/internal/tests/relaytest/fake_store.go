@@ -9,14 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 var _ Store = (*FakeStore)(nil)
 
 // FakeStoreOptions is what a FakeStore may be told beside the options of every Store.
 type FakeStoreOptions struct {
-	relay.StoreOptions
+	event.StoreOptions
 	// Cursor makes it scan as a Store for the product's own table may: forward from the last row seen,
 	// remembering gaps. The default is to look for due rows by their state at each Fetch. For ClaimSingle
 	// and ClaimLanes.
@@ -42,7 +42,7 @@ type FakeFault struct {
 	After  error         // returned after everything was done: the reply is lost
 }
 
-// FakeStore is one session on a FakeDB. It obeys every sentence of relay.Store and relay.Admin.
+// FakeStore is one session on a FakeDB. It obeys every sentence of event.Store and event.Admin.
 type FakeStore struct {
 	o        FakeStoreOptions
 	db       *FakeDB
@@ -63,7 +63,7 @@ func (db *FakeDB) Open(o FakeStoreOptions) *FakeStore {
 		o.ClaimTimeout = 60 * time.Second
 	}
 	if o.Claim == "" {
-		o.Claim = relay.ClaimSingle
+		o.Claim = event.ClaimSingle
 	}
 	return &FakeStore{o: o, db: db, lost: make(chan struct{}), cursor: newCursor()}
 }
@@ -73,7 +73,7 @@ var (
 	errKilled = errors.New("the process is dead")
 )
 
-// Close implements relay.Store.
+// Close implements event.Store.
 func (s *FakeStore) Close() error {
 	s.end(errClosed)
 	return nil
@@ -98,7 +98,7 @@ func (s *FakeStore) end(err error) {
 func (s *FakeStore) LoseOwnership() bool {
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
-	if s.o.Claim != relay.ClaimSingle || !slices.Contains(s.db.owners, s) {
+	if s.o.Claim != event.ClaimSingle || !slices.Contains(s.db.owners, s) {
 		return false
 	}
 	close(s.lost)
@@ -147,7 +147,7 @@ func cmpErr(errs ...error) error {
 	return nil
 }
 
-// Acquire implements relay.Store.
+// Acquire implements event.Store.
 func (s *FakeStore) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
 	told := false
 	for {
@@ -166,7 +166,7 @@ func (s *FakeStore) Acquire(ctx context.Context, standby func(holder string)) (<
 		if !told {
 			told = true
 			who := fmt.Sprintf("%s, claim: %s", holder.o.Relay, holder.o.Claim)
-			if s.o.Claim == relay.ClaimLanes && holder.o.Claim == relay.ClaimLanes {
+			if s.o.Claim == event.ClaimLanes && holder.o.Claim == event.ClaimLanes {
 				who += ", " + s.o.Unlike()
 			}
 			standby(who)
@@ -179,16 +179,16 @@ func (s *FakeStore) Acquire(ctx context.Context, standby func(holder string)) (<
 	}
 }
 
-// Doubts implements relay.Store.
-func (s *FakeStore) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
+// Doubts implements event.Store.
+func (s *FakeStore) Doubts(ctx context.Context, limit int) ([]event.Doubt, error) {
 	f, err := s.enter(ctx, "Doubts")
 	if err != nil {
 		return nil, err
 	}
 	defer s.db.mu.Unlock()
-	var out []relay.Doubt
+	var out []event.Doubt
 	for _, r := range s.db.rows {
-		if (r.key() != nil && s.blocks(r) || r.state == relay.StateSending) && s.mine(r) && len(out) < limit {
+		if (r.key() != nil && s.blocks(r) || r.state == event.StateSending) && s.mine(r) && len(out) < limit {
 			out = append(out, s.doubt(r))
 		}
 	}
@@ -196,54 +196,54 @@ func (s *FakeStore) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error
 }
 
 // doubt describes a blocking or claimed row.
-func (s *FakeStore) doubt(r *fakeRow) relay.Doubt {
+func (s *FakeStore) doubt(r *fakeRow) event.Doubt {
 	if r.key() == nil {
-		return relay.Doubt{Row: r.rowID(), State: r.state, Keyless: true}
+		return event.Doubt{Row: r.rowID(), State: r.state, Keyless: true}
 	}
-	return relay.Doubt{Row: r.rowID(), Key: *r.key(), State: r.state, DueIn: max(0, r.due.Sub(s.db.now()))}
+	return event.Doubt{Row: r.rowID(), Key: *r.key(), State: r.state, DueIn: max(0, r.due.Sub(s.db.now()))}
 }
 
 // blocks says whether a row holds its key.
 func (s *FakeStore) blocks(r *fakeRow) bool {
-	return r.state == relay.StateFailed || r.state == relay.StateDead && s.o.OnDead != relay.OnDeadSkip && !r.discarded()
+	return r.state == event.StateFailed || r.state == event.StateDead && s.o.OnDead != event.OnDeadSkip && !r.discarded()
 }
 
 func (s *FakeStore) blocksOrClaimed(r *fakeRow) bool {
-	return s.blocks(r) || r.state == relay.StateSending
+	return s.blocks(r) || r.state == event.StateSending
 }
 
 func (r *fakeRow) discarded() bool { return strings.HasPrefix(r.lastError, "discarded:") }
 
 // shown is the state by which people count and list.
-func (r *fakeRow) shown() relay.State {
-	if r.state == relay.StateDead && r.discarded() {
-		return relay.StateDiscarded
+func (r *fakeRow) shown() event.State {
+	if r.state == event.StateDead && r.discarded() {
+		return event.StateDiscarded
 	}
 	return r.state
 }
 
-// StillBlocking implements relay.Store.
-func (s *FakeStore) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.RowID, error) {
+// StillBlocking implements event.Store.
+func (s *FakeStore) StillBlocking(ctx context.Context, rows []event.RowID) ([]event.RowID, error) {
 	f, err := s.enter(ctx, "StillBlocking")
 	if err != nil {
 		return nil, err
 	}
 	defer s.db.mu.Unlock()
-	still := slices.DeleteFunc(slices.Clone(rows), func(id relay.RowID) bool {
+	still := slices.DeleteFunc(slices.Clone(rows), func(id event.RowID) bool {
 		r := s.db.row(id)
 		return r == nil || !s.blocksOrClaimed(r)
 	})
 	return still, f.After
 }
 
-// Settle implements relay.Store.
-func (s *FakeStore) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+// Settle implements event.Store.
+func (s *FakeStore) Settle(ctx context.Context, outs []event.Outcome) ([]event.RowID, error) {
 	f, err := s.enter(ctx, "Settle")
 	if err != nil {
 		return nil, err
 	}
 	defer s.db.mu.Unlock()
-	var lost []relay.RowID
+	var lost []event.RowID
 	for i := range outs {
 		if !s.settle(&outs[i]) {
 			lost = append(lost, outs[i].Row)
@@ -252,26 +252,26 @@ func (s *FakeStore) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.R
 	return lost, f.After
 }
 
-func (s *FakeStore) settle(o *relay.Outcome) bool {
+func (s *FakeStore) settle(o *event.Outcome) bool {
 	r := s.db.row(o.Row)
 	if r == nil || !s.applies(r, o) || o.Claim != "" && r.token != o.Claim {
 		return false
 	}
-	if o.State == relay.StateSent && s.o.Table.AfterSend == "delete" {
+	if o.State == event.StateSent && s.o.Table.AfterSend == "delete" {
 		s.db.delete(r)
 		return true
 	}
 	s.db.put(r, o.State)
 	r.token = ""
 	switch o.State {
-	case relay.StateNew:
+	case event.StateNew:
 		s.cursor.again[r.id] = true
-	case relay.StateSent:
+	case event.StateSent:
 		receipt := o.Receipt
 		r.receipt, r.sent, r.lastError, r.due = &receipt, s.db.now(), "", time.Time{}
-	case relay.StateFailed:
+	case event.StateFailed:
 		r.due, r.lastError = s.db.now().Add(o.RetryAfter), clean(o.LastError)
-	case relay.StateDead:
+	case event.StateDead:
 		r.due, r.lastError = time.Time{}, clean(o.LastError)
 	}
 	if o.Attempt {
@@ -281,15 +281,15 @@ func (s *FakeStore) settle(o *relay.Outcome) bool {
 }
 
 // applies says whether the row is one that the mark is for.
-func (s *FakeStore) applies(r *fakeRow, o *relay.Outcome) bool {
-	if s.o.Claim == relay.ClaimLanes && o.State == relay.StateSent {
+func (s *FakeStore) applies(r *fakeRow, o *event.Outcome) bool {
+	if s.o.Claim == event.ClaimLanes && o.State == event.StateSent {
 		return r.unsettled() // it is the newer truth than what a relay wrote that had lost the lane
 	}
 	return r.state == o.From
 }
 
 func (r *fakeRow) unsettled() bool {
-	return r.state == relay.StateNew || r.state == relay.StateSending || r.state == relay.StateFailed || r.state == relay.StateDead && !r.discarded()
+	return r.state == event.StateNew || r.state == event.StateSending || r.state == event.StateFailed || r.state == event.StateDead && !r.discarded()
 }
 
 func clean(text string) string { return strings.ReplaceAll(text, "\x00", "") }

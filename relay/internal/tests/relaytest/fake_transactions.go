@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // maxUnmarked is how many transactions of a FakeTransactions may be committed and not marked.
@@ -37,7 +37,7 @@ type fakeSilence struct {
 	until time.Time
 }
 
-var _ relay.Sink = (*FakeTransactions)(nil)
+var _ event.Sink = (*FakeTransactions)(nil)
 
 // Transactions makes a transactional producer for a member. unknown may be nil.
 func (m *FakeMember) Transactions(o FakeSinkOptions, unknown func() (time.Duration, bool)) *FakeTransactions {
@@ -51,14 +51,14 @@ func (m *FakeMember) Transactions(o FakeSinkOptions, unknown func() (time.Durati
 // transaction is one attempt of a Write.
 type transaction struct {
 	s    *FakeTransactions
-	recs []relay.Record
+	recs []event.Record
 	at   []place
 	left []int // of recs, those that were not reported
-	tell func(int, relay.Result)
+	tell func(int, event.Result)
 }
 
-// Write implements relay.Sink. When ctx ends it does not wait for the transaction under way, which goes on.
-func (s *FakeTransactions) Write(ctx context.Context, recs []relay.Record, report func(int, relay.Result)) {
+// Write implements event.Sink. When ctx ends it does not wait for the transaction under way, which goes on.
+func (s *FakeTransactions) Write(ctx context.Context, recs []event.Record, report func(int, event.Result)) {
 	select {
 	case s.turn <- struct{}{}:
 	case <-s.ended:
@@ -68,7 +68,7 @@ func (s *FakeTransactions) Write(ctx context.Context, recs []relay.Record, repor
 	if !s.begin() {
 		return
 	}
-	recs = append([]relay.Record(nil), recs...)
+	recs = append([]event.Record(nil), recs...)
 	go func() {
 		defer s.running.Done()
 		defer close(done)
@@ -92,8 +92,8 @@ func (s *FakeTransactions) begin() bool {
 	return true
 }
 
-func (s *FakeTransactions) write(ctx context.Context, recs []relay.Record, report func(int, relay.Result)) {
-	t := &transaction{s: s, recs: recs, at: make([]place, len(recs)), tell: func(i int, r relay.Result) {
+func (s *FakeTransactions) write(ctx context.Context, recs []event.Record, report func(int, event.Result)) {
+	t := &transaction{s: s, recs: recs, at: make([]place, len(recs)), tell: func(i int, r event.Result) {
 		if !s.isEnded() {
 			report(i, r)
 		}
@@ -105,7 +105,7 @@ func (s *FakeTransactions) write(ctx context.Context, recs []relay.Record, repor
 		case <-s.ended:
 			return
 		case <-ctx.Done():
-			t.refuseAll(&relay.Failure{Class: relay.ClassUnavailable, Code: "CANCELLED", Text: "the relay stopped"})
+			t.refuseAll(&event.Failure{Class: event.ClassUnavailable, Code: "CANCELLED", Text: "the relay stopped"})
 			return
 		}
 		if !t.attempt() {
@@ -120,7 +120,7 @@ func (t *transaction) plan() {
 	for i := range t.recs {
 		r := &t.recs[i]
 		key := topicKey{r.Topic, string(r.Key)}
-		var failure *relay.Failure
+		var failure *event.Failure
 		switch {
 		case r.Key != nil && held[key]:
 			failure = heldBack(r.Topic)
@@ -135,7 +135,7 @@ func (t *transaction) plan() {
 		if bars(failure) && r.Key != nil {
 			held[key] = true
 		}
-		t.tell(i, relay.Result{Failure: failure})
+		t.tell(i, event.Result{Failure: failure})
 	}
 }
 
@@ -148,9 +148,9 @@ func (s *FakeTransactions) owing() map[place]bool {
 	return owes
 }
 
-func (t *transaction) refuseAll(f *relay.Failure) {
+func (t *transaction) refuseAll(f *event.Failure) {
 	for _, i := range t.left {
-		t.tell(i, relay.Result{Failure: f})
+		t.tell(i, event.Result{Failure: f})
 	}
 	t.left = nil
 }
@@ -160,7 +160,7 @@ func (t *transaction) refuseAll(f *relay.Failure) {
 func (t *transaction) attempt() (committed bool) {
 	s := t.s
 	before, owes := len(t.left), s.owing()
-	t.drop(func(i int) *relay.Failure { return busy(owes, t.at[i]) })
+	t.drop(func(i int) *event.Failure { return busy(owes, t.at[i]) })
 	if len(t.left) < before {
 		return false
 	}
@@ -179,9 +179,9 @@ func (t *transaction) attempt() (committed bool) {
 			tries := min(s.silent[at].tries+1, 3)
 			s.silent[at] = fakeSilence{tries, time.Now().Add(time.Duration(tries) * time.Second)}
 		}
-		t.drop(func(i int) *relay.Failure {
+		t.drop(func(i int) *event.Failure {
 			if silent[t.at[i]] {
-				return &relay.Failure{Class: relay.ClassUnavailable, Code: "REQUEST_TIMED_OUT", Text: "no answer"}
+				return &event.Failure{Class: event.ClassUnavailable, Code: "REQUEST_TIMED_OUT", Text: "no answer"}
 			}
 			return nil
 		})
@@ -202,7 +202,7 @@ func (t *transaction) refused() bool {
 	if t.s.o.Answer == nil {
 		return false
 	}
-	failures := map[int]*relay.Failure{}
+	failures := map[int]*event.Failure{}
 	held := map[topicKey]bool{}
 	for _, i := range t.left {
 		r := &t.recs[i]
@@ -216,16 +216,16 @@ func (t *transaction) refused() bool {
 			held[key] = r.Key != nil
 		}
 	}
-	t.drop(func(i int) *relay.Failure { return failures[i] })
+	t.drop(func(i int) *event.Failure { return failures[i] })
 	return len(failures) > 0
 }
 
 // drop reports the records that a failure is found for.
-func (t *transaction) drop(failure func(i int) *relay.Failure) {
+func (t *transaction) drop(failure func(i int) *event.Failure) {
 	var left []int
 	for _, i := range t.left {
 		if f := failure(i); f != nil {
-			t.tell(i, relay.Result{Failure: f})
+			t.tell(i, event.Result{Failure: f})
 		} else {
 			left = append(left, i)
 		}
@@ -249,7 +249,7 @@ func (t *transaction) commit() bool {
 	case !happens:
 		return false // found not to have happened: tried again
 	case !ok:
-		t.refuseAll(&relay.Failure{Class: relay.ClassFenced, Code: "FENCED", Text: "the lane went to another relay"})
+		t.refuseAll(&event.Failure{Class: event.ClassFenced, Code: "FENCED", Text: "the lane went to another relay"})
 		return false
 	}
 	left := t.left
@@ -260,11 +260,11 @@ func (t *transaction) commit() bool {
 	return true
 }
 
-func (t *transaction) write(happens bool) (results []relay.Result, ok bool) {
+func (t *transaction) write(happens bool) (results []event.Result, ok bool) {
 	g, k := t.s.m.g, t.s.m.g.k
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	lanes := map[int32][]relay.SentRow{}
+	lanes := map[int32][]event.SentRow{}
 	for _, i := range t.left {
 		if t.recs[i].Row != "" {
 			lanes[t.recs[i].Lane] = nil
@@ -277,9 +277,9 @@ func (t *transaction) write(happens bool) (results []relay.Result, ok bool) {
 		r := t.recs[i]
 		receipt := k.append(t.at[i].topic, t.at[i].partition, r)
 		k.acked(receipt)
-		results = append(results, relay.Result{Receipt: receipt})
+		results = append(results, event.Result{Receipt: receipt})
 		if r.Row != "" {
-			lanes[r.Lane] = append(lanes[r.Lane], relay.SentRow{Row: r.Row, Event: r.Event, Receipt: receipt})
+			lanes[r.Lane] = append(lanes[r.Lane], event.SentRow{Row: r.Row, Event: r.Event, Receipt: receipt})
 		}
 	}
 	notes := map[int32]*fakeProgress{}
@@ -294,7 +294,7 @@ func (t *transaction) write(happens bool) (results []relay.Result, ok bool) {
 
 // awaitMarks lets the results tell when their rows are marked; with the last the note is dropped. It is
 // called with g.mu held.
-func (t *transaction) awaitMarks(results []relay.Result, notes map[int32]*fakeProgress) {
+func (t *transaction) awaitMarks(results []event.Result, notes map[int32]*fakeProgress) {
 	n := 0
 	for _, note := range notes {
 		n += len(note.rows)
@@ -348,7 +348,7 @@ func (s *FakeTransactions) isEnded() bool {
 	}
 }
 
-// Close implements relay.Sink.
+// Close implements event.Sink.
 func (s *FakeTransactions) Close(context.Context) error {
 	s.Kill()
 	return nil

@@ -9,13 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // SinkHarness says how RunSink reaches one cluster. Its functions are called from parallel tests.
 type SinkHarness struct {
 	// Open makes a sink whose Write waits as long as wait for what does not answer. The suite closes it.
-	Open func(t *testing.T, wait time.Duration) relay.Sink
+	Open func(t *testing.T, wait time.Duration) event.Sink
 	// Topic makes a topic of the test's own that takes records of up to maxBytes; 0 for the cluster's
 	// default.
 	Topic func(t *testing.T, partitions int32, maxBytes int) string
@@ -34,10 +34,10 @@ const shortPatience = time.Second
 type SinkRecord struct {
 	Offset     int64
 	Key, Value []byte
-	Headers    []relay.Header
+	Headers    []event.Header
 }
 
-// RunSink checks that a sink keeps what relay.Sink promises.
+// RunSink checks that a sink keeps what event.Sink promises.
 func RunSink(t *testing.T, h SinkHarness) {
 	for _, c := range sinkCases() {
 		t.Run(c.name, func(t *testing.T) {
@@ -64,29 +64,29 @@ type sinkCase struct {
 type sinkBed struct {
 	*testing.T
 	h    SinkHarness
-	sink relay.Sink
+	sink event.Sink
 }
 
 // sinkWrite is one Write and its reports. A second report for a record fails the test.
 type sinkWrite struct {
 	bed  *sinkBed
-	recs []relay.Record
+	recs []event.Record
 
 	mu      sync.Mutex
-	results map[int]relay.Result
+	results map[int]event.Result
 	changed chan struct{}
 }
 
 // start calls Write in this goroutine and returns with it.
-func (b *sinkBed) start(ctx context.Context, recs ...relay.Record) *sinkWrite {
+func (b *sinkBed) start(ctx context.Context, recs ...event.Record) *sinkWrite {
 	b.Helper()
-	w := &sinkWrite{bed: b, recs: recs, results: map[int]relay.Result{}, changed: make(chan struct{}, 1)}
+	w := &sinkWrite{bed: b, recs: recs, results: map[int]event.Result{}, changed: make(chan struct{}, 1)}
 	// The caller may let go of a record as soon as it is reported.
-	given := append([]relay.Record(nil), recs...)
-	b.sink.Write(ctx, given, func(i int, r relay.Result) {
+	given := append([]event.Record(nil), recs...)
+	b.sink.Write(ctx, given, func(i int, r event.Result) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		given[i] = relay.Record{}
+		given[i] = event.Record{}
 		if _, twice := w.results[i]; twice {
 			b.Errorf("record %d is reported twice", i)
 		}
@@ -100,7 +100,7 @@ func (b *sinkBed) start(ctx context.Context, recs ...relay.Record) *sinkWrite {
 }
 
 // write calls Write and expects a report of every record by its return.
-func (b *sinkBed) write(recs ...relay.Record) *sinkWrite {
+func (b *sinkBed) write(recs ...event.Record) *sinkWrite {
 	b.Helper()
 	w := b.start(b.Context(), recs...)
 	require.Equal(b, len(recs), w.reported(), "every record is reported when Write returns")
@@ -126,7 +126,7 @@ func (w *sinkWrite) settle() {
 	}
 }
 
-func (w *sinkWrite) result(i int) relay.Result {
+func (w *sinkWrite) result(i int) event.Result {
 	w.bed.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -136,9 +136,9 @@ func (w *sinkWrite) result(i int) relay.Result {
 }
 
 // receipts expects that all are acknowledged.
-func (w *sinkWrite) receipts() []relay.Receipt {
+func (w *sinkWrite) receipts() []event.Receipt {
 	w.bed.Helper()
-	receipts := make([]relay.Receipt, len(w.recs))
+	receipts := make([]event.Receipt, len(w.recs))
 	for i := range w.recs {
 		r := w.result(i)
 		require.Nil(w.bed, r.Failure, "record %d: %v", i, r.Failure)
@@ -148,7 +148,7 @@ func (w *sinkWrite) receipts() []relay.Receipt {
 }
 
 // failure expects that record i is refused.
-func (w *sinkWrite) failure(i int) *relay.Failure {
+func (w *sinkWrite) failure(i int) *event.Failure {
 	w.bed.Helper()
 	r := w.result(i)
 	require.NotNil(w.bed, r.Failure, "record %d is acknowledged", i)
@@ -167,13 +167,13 @@ func (b *sinkBed) values(topic string, partition int32) []string {
 }
 
 // keyed makes a record.
-func keyed(topic, key, value string) relay.Record {
-	return relay.Record{Topic: topic, Key: []byte(key), Value: []byte(value)}
+func keyed(topic, key, value string) event.Record {
+	return event.Record{Topic: topic, Key: []byte(key), Value: []byte(value)}
 }
 
 // series makes n records of one key with the values prefix0, prefix1, …
-func series(topic, key, prefix string, n int) []relay.Record {
-	recs := make([]relay.Record, n)
+func series(topic, key, prefix string, n int) []event.Record {
+	recs := make([]event.Record, n)
 	for i := range recs {
 		recs[i] = keyed(topic, key, fmt.Sprintf("%s%d", prefix, i))
 	}

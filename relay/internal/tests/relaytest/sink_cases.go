@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func sinkCases() []sinkCase {
@@ -37,18 +37,18 @@ func sinkCases() []sinkCase {
 
 func sinkReceipts(b *sinkBed) {
 	topic := b.h.Topic(b.T, 3, 0)
-	var recs []relay.Record
+	var recs []event.Record
 	for i := range 50 {
 		recs = append(recs, keyed(topic, fmt.Sprintf("k%d", i), fmt.Sprintf("v%d", i)))
 	}
-	found := map[relay.Receipt]string{}
+	found := map[event.Receipt]string{}
 	for i, r := range b.write(recs...).receipts() {
 		found[r] = fmt.Sprintf("v%d", i)
 	}
 	require.Len(b, found, 50)
 	for partition, held := range b.h.Read(b.T, topic) {
 		for _, r := range held {
-			at := relay.Receipt{Topic: topic, Partition: int32(partition), Offset: r.Offset}
+			at := event.Receipt{Topic: topic, Partition: int32(partition), Offset: r.Offset}
 			require.Equal(b, string(r.Value), found[at])
 			delete(found, at)
 		}
@@ -62,7 +62,7 @@ func sinkOrder(b *sinkBed) {
 	topic := b.h.Topic(b.T, 4, 0)
 	const keys, rounds = 7, 40
 	for round := range rounds {
-		var recs []relay.Record
+		var recs []event.Record
 		for k := range keys {
 			recs = append(recs, keyed(topic, fmt.Sprint(k), fmt.Sprint(2*round)), keyed(topic, fmt.Sprint(k), fmt.Sprint(2*round+1)))
 		}
@@ -85,11 +85,11 @@ func sinkBytes(b *sinkBed) {
 	topic := b.h.Topic(b.T, 1, 0)
 	odd := []byte{0, 0xff, '"', 0x80, '\n'}
 	b.write(
-		relay.Record{Topic: topic, Key: odd, Value: odd},
-		relay.Record{Topic: topic, Key: []byte("gone"), Value: nil},
-		relay.Record{Topic: topic, Key: []byte("empty"), Value: []byte{}},
-		relay.Record{Topic: topic, Key: []byte{}, Value: []byte("empty key")},
-		relay.Record{Topic: topic, Key: nil, Value: []byte("no key")},
+		event.Record{Topic: topic, Key: odd, Value: odd},
+		event.Record{Topic: topic, Key: []byte("gone"), Value: nil},
+		event.Record{Topic: topic, Key: []byte("empty"), Value: []byte{}},
+		event.Record{Topic: topic, Key: []byte{}, Value: []byte("empty key")},
+		event.Record{Topic: topic, Key: nil, Value: []byte("no key")},
 	).receipts()
 	held := b.h.Read(b.T, topic)[0]
 	require.Len(b, held, 5)
@@ -105,11 +105,11 @@ func sinkBytes(b *sinkBed) {
 
 func sinkHeaders(b *sinkBed) {
 	topic := b.h.Topic(b.T, 1, 0)
-	headers := []relay.Header{
+	headers := []event.Header{
 		{Name: "z", Value: []byte("1")}, {Name: "a", Value: []byte("2")}, {Name: "z", Value: []byte("3")},
 		{Name: "", Value: []byte("no name")}, {Name: "empty", Value: []byte{}}, {Name: "grüße", Value: []byte{0, 0xff}},
 	}
-	b.write(relay.Record{Topic: topic, Value: []byte("v"), Headers: headers}, keyed(topic, "k", "bare")).receipts()
+	b.write(event.Record{Topic: topic, Value: []byte("v"), Headers: headers}, keyed(topic, "k", "bare")).receipts()
 	held := b.h.Read(b.T, topic)[0]
 	require.Equal(b, headers, held[0].Headers)
 	require.Empty(b, held[1].Headers)
@@ -117,7 +117,7 @@ func sinkHeaders(b *sinkBed) {
 
 func sinkPartitions(b *sinkBed) {
 	topic := b.h.Topic(b.T, 3, 0)
-	at := func(n int32, value string) relay.Record {
+	at := func(n int32, value string) event.Record {
 		r := keyed(topic, "same", value)
 		r.Partition = &n
 		return r
@@ -127,11 +127,11 @@ func sinkPartitions(b *sinkBed) {
 	}
 	w := b.write(keyed(topic, "a", "before"), at(3, "beyond"), keyed(topic, "b", "after"))
 	failure := w.failure(1)
-	require.Equal(b, relay.ClassPermanent, failure.Class)
+	require.Equal(b, event.ClassPermanent, failure.Class)
 	require.Contains(b, failure.Error(), "partition 3")
 	require.Nil(b, w.result(0).Failure)
 	require.Nil(b, w.result(2).Failure)
-	require.Equal(b, relay.ClassPermanent, b.write(at(-1, "below")).failure(0).Class)
+	require.Equal(b, event.ClassPermanent, b.write(at(-1, "below")).failure(0).Class)
 }
 
 func sinkSamePartition(b *sinkBed) {
@@ -146,7 +146,7 @@ func sinkKeyless(b *sinkBed) {
 	topic := b.h.Topic(b.T, 4, 0)
 	seen := map[int32]bool{}
 	for range 40 {
-		for _, r := range b.write(relay.Record{Topic: topic, Value: []byte("v")}).receipts() {
+		for _, r := range b.write(event.Record{Topic: topic, Value: []byte("v")}).receipts() {
 			seen[r.Partition] = true
 		}
 	}
@@ -155,11 +155,11 @@ func sinkKeyless(b *sinkBed) {
 
 func sinkOversize(b *sinkBed) {
 	topic := b.h.Topic(b.T, 1, 100_000)
-	var recs []relay.Record
+	var recs []event.Record
 	for i := range 101 {
 		recs = append(recs, keyed(topic, fmt.Sprintf("k%d", i), "small"))
 	}
-	recs[50] = relay.Record{Topic: topic, Key: []byte("k50"), Value: bytes.Repeat([]byte("x"), 150_000)}
+	recs[50] = event.Record{Topic: topic, Key: []byte("k50"), Value: bytes.Repeat([]byte("x"), 150_000)}
 	w := b.write(recs...)
 	for i := range recs {
 		if i != 50 {
@@ -167,7 +167,7 @@ func sinkOversize(b *sinkBed) {
 		}
 	}
 	failure := w.failure(50)
-	require.Equal(b, relay.ClassPermanent, failure.Class)
+	require.Equal(b, event.ClassPermanent, failure.Class)
 	require.Equal(b, "MESSAGE_TOO_LARGE", failure.Code)
 	require.Contains(b, failure.Text, topic)
 	require.Contains(b, failure.Text, "limit 100000 (max.message.bytes)")
@@ -185,10 +185,10 @@ func sinkHeld(b *sinkBed) {
 		keyed(topic, "K", "last"),
 	)
 	require.Nil(b, w.result(0).Failure)
-	require.Equal(b, relay.ClassPermanent, w.failure(1).Class)
+	require.Equal(b, event.ClassPermanent, w.failure(1).Class)
 	require.Nil(b, w.result(2).Failure)
-	require.Equal(b, relay.ClassHeld, w.failure(3).Class)
-	require.Equal(b, relay.ClassHeld, w.failure(4).Class)
+	require.Equal(b, event.ClassHeld, w.failure(3).Class)
+	require.Equal(b, event.ClassHeld, w.failure(4).Class)
 	b.write(keyed(topic, "K", "later")).receipts() // a gate outlives the write elsewhere, not here
 	require.Equal(b, []string{"before", "other", "later"}, b.values(topic, 0))
 }
@@ -199,7 +199,7 @@ func sinkMissingTopic(b *sinkBed) {
 	require.Nil(b, w.result(0).Failure)
 	require.Nil(b, w.result(2).Failure)
 	failure := w.failure(1)
-	require.Equal(b, relay.ClassPermanent, failure.Class)
+	require.Equal(b, event.ClassPermanent, failure.Class)
 	require.Equal(b, "UNKNOWN_TOPIC_OR_PARTITION", failure.Code)
 	require.Positive(b, failure.Grace, "the topic may be on its way")
 	require.Contains(b, failure.Text, topic+"-missing")
@@ -209,7 +209,7 @@ func sinkIllegalTopic(b *sinkBed) {
 	topic := b.h.Topic(b.T, 1, 0)
 	w := b.write(keyed("no spaces", "a", "1"), keyed("", "a", "2"), keyed(strings.Repeat("x", 250), "a", "3"), keyed(topic, "a", "4"))
 	for i := range 3 {
-		require.Equal(b, relay.ClassPermanent, w.failure(i).Class)
+		require.Equal(b, event.ClassPermanent, w.failure(i).Class)
 		require.Zero(b, w.failure(i).Grace)
 	}
 	require.Nil(b, w.result(3).Failure)
@@ -222,7 +222,7 @@ func sinkMany(b *sinkBed) {
 	for g := range writers {
 		group.Go(func() {
 			for n := range writes {
-				var recs []relay.Record
+				var recs []event.Record
 				for i := range records {
 					recs = append(recs, keyed(topic, fmt.Sprintf("%d-%d", g, i%13), fmt.Sprintf("%06d", n*records+i)))
 				}
@@ -265,7 +265,7 @@ func sinkCancelled(b *sinkBed) {
 	require.ErrorIs(b, ctx.Err(), context.DeadlineExceeded)
 
 	late := b.start(ctx, keyed(topic, "b", "y"))
-	require.Equal(b, relay.ClassUnavailable, late.failure(0).Class, "what was never handed over goes back")
+	require.Equal(b, event.ClassUnavailable, late.failure(0).Class, "what was never handed over goes back")
 
 	closing, stop := context.WithTimeout(b.Context(), shortPatience/4)
 	defer stop()
@@ -288,8 +288,8 @@ func sinkStalled(b *sinkBed) {
 
 	for i := range 5 {
 		more := b.write(keyed(hole, "a", "not now"), keyed(open, "a", fmt.Sprint(3+i)))
-		require.Equal(b, relay.ClassUnavailable, more.failure(0).Class)
-		require.Equal(b, relay.CodePartitionBusy, more.failure(0).Code)
+		require.Equal(b, event.ClassUnavailable, more.failure(0).Class)
+		require.Equal(b, event.CodePartitionBusy, more.failure(0).Code)
 		require.Nil(b, more.result(1).Failure)
 	}
 	require.Equal(b, 2, w.reported())

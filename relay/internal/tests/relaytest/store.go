@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Store is what a database package implements: the poller's needs and the operators'.
 type Store interface {
-	relay.LaneStore
-	relay.Admin
+	event.LaneStore
+	event.Admin
 }
 
 // Harness says how the suite reaches one kind of table on one database.
@@ -21,7 +21,7 @@ type Harness struct {
 	// Table makes an empty outbox table of the test's own, gone at its end. Tests run in parallel.
 	Table func(t *testing.T) Table
 	// Claims lists the claim modes that the suite tries. Defaults to single and rows.
-	Claims []relay.ClaimMode
+	Claims []event.ClaimMode
 	// Traits say what the layout can hold, so that the suite skips what it cannot.
 	Traits Traits
 	// Variant says that the layout differs from another one, which the suite runs on too, in what does not depend on how
@@ -34,7 +34,7 @@ type Harness struct {
 type Table interface {
 	// Open opens a store on the table. The harness fills URL and Table; the suite sets the rest. The
 	// store is closed at the test's end if the test has not done so.
-	Open(ctx context.Context, o relay.StoreOptions) (Store, error)
+	Open(ctx context.Context, o event.StoreOptions) (Store, error)
 	// Begin starts a business transaction on a connection of its own. It is rolled back at the test's
 	// end if it is still open.
 	Begin(t *testing.T) Tx
@@ -69,8 +69,8 @@ type NewRow struct {
 
 // Row is what is really in the table.
 type Row struct {
-	ID         relay.RowID
-	State      relay.State // by the table's words; NEW for the word of NEW even where FAILED shares it
+	ID         event.RowID
+	State      event.State // by the table's words; NEW for the word of NEW even where FAILED shares it
 	RetryCount int
 	// DueIn is next_retry_at minus the database's now; HasDue is false for NULL, and for a value that
 	// means never ('infinity').
@@ -80,12 +80,12 @@ type Row struct {
 	Payload   []byte // as the database gives the column's text or bytes
 	SentAgo   time.Duration
 	HasSent   bool           // sent_at is not NULL
-	Receipt   *relay.Receipt // nil while kafka_offset is NULL, or no such columns
+	Receipt   *event.Receipt // nil while kafka_offset is NULL, or no such columns
 }
 
 // Edit names what changes; nil fields stay. Times are relative to the database's now.
 type Edit struct {
-	State      *relay.State
+	State      *event.State
 	RetryCount *int
 	DueIn      *time.Duration // next_retry_at = now + DueIn
 	// ClaimAge makes the claim this old: the column that carries it (updated_at, else next_retry_at) is
@@ -121,10 +121,10 @@ type Traits struct {
 	NoPeers           bool // nobody can be kept away from the table (a pooler)
 }
 
-// RunStore runs the conformance suite: every sentence of the contracts of relay.Store and relay.Admin.
+// RunStore runs the conformance suite: every sentence of the contracts of event.Store and event.Admin.
 func RunStore(t *testing.T, h Harness) {
 	if len(h.Claims) == 0 {
-		h.Claims = []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows}
+		h.Claims = []event.ClaimMode{event.ClaimSingle, event.ClaimRows}
 	}
 	for _, claim := range h.Claims {
 		t.Run(string(claim), func(t *testing.T) {
@@ -164,8 +164,8 @@ func (b *bed) seed() uint64 {
 type storeCase struct {
 	name   string
 	run    func(*bed)
-	only   relay.ClaimMode      // "" for all modes
-	except relay.ClaimMode      // "" for none
+	only   event.ClaimMode      // "" for all modes
+	except event.ClaimMode      // "" for none
 	skip   func(tr Traits) bool // nil: for every layout
 	many   bool                 // needs many rows, see Harness.Variant
 }

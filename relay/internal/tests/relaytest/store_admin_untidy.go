@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func untidyAdminCases() []storeCase {
@@ -20,7 +20,7 @@ func untidyAdminCases() []storeCase {
 	}
 }
 
-func (c *client) counts() relay.Counts {
+func (c *client) counts() event.Counts {
 	c.Helper()
 	counts, err := c.Counts(c.ctx, 1000)
 	require.NoError(c, err)
@@ -36,11 +36,11 @@ func (c *client) hasCreatedAt(eventID string) bool {
 
 func adminUnmappedFilter(b *bed) {
 	c := b.open()
-	b.commit(event("e1", "a"))
+	b.commit(newRow("e1", "a"))
 	if !b.h.Traits.NoTopic && !b.h.Traits.NoLastError && c.hasCreatedAt("e1") {
 		b.Skip("all columns are mapped")
 	}
-	rejected := func(f relay.Filter, column string) {
+	rejected := func(f event.Filter, column string) {
 		_, err := c.List(b.ctx, f)
 		errs := []error{err}
 		if !b.h.Traits.NoStatus {
@@ -50,43 +50,43 @@ func adminUnmappedFilter(b *bed) {
 		}
 		for _, err := range errs {
 			require.ErrorContains(b, err, "outbox.columns."+column)
-			require.Equal(b, relay.SetupUsage, relay.AsSetup(err).Kind)
+			require.Equal(b, event.SetupUsage, event.AsSetup(err).Kind)
 		}
 	}
 	if !c.hasCreatedAt("e1") {
-		rejected(relay.Filter{Since: time.Hour}, "created_at")
+		rejected(event.Filter{Since: time.Hour}, "created_at")
 	}
 	if b.h.Traits.NoTopic {
-		rejected(relay.Filter{Topic: "orders"}, "topic")
+		rejected(event.Filter{Topic: "orders"}, "topic")
 	}
 	if b.h.Traits.NoLastError {
-		rejected(relay.Filter{Error: "refused"}, "last_error")
+		rejected(event.Filter{Error: "refused"}, "last_error")
 	}
 }
 
 func adminScheduled(b *bed) {
-	b.commit(event("tomorrow", "a"))
+	b.commit(newRow("tomorrow", "a"))
 	c := b.open()
 	c.wait("a backlog age", func() bool { return c.counts().OldestPendingAge > 0 || !c.hasCreatedAt("tomorrow") })
 	b.table.Edit(b.T, "tomorrow", Edit{DueIn: ptr(24 * time.Hour)})
 	counts := c.counts()
 	require.Zero(b, counts.OldestPendingAge)
-	require.Equal(b, relay.Count{Exact: true}, counts.New)
-	require.Equal(b, relay.Count{Value: 1, Exact: true}, counts.Scheduled)
+	require.Equal(b, event.Count{Exact: true}, counts.New)
+	require.Equal(b, event.Count{Value: 1, Exact: true}, counts.Scheduled)
 	require.Zero(b, counts.BlockedKeys.Value)
 	require.Zero(b, counts.Failed.Value)
-	done, _, err := c.Retry(b.ctx, relay.Filter{Key: "a"}, false)
+	done, _, err := c.Retry(b.ctx, event.Filter{Key: "a"}, false)
 	require.NoError(b, err)
 	require.Zero(b, done, "a retry must not send it early")
 }
 
 func adminScheduledRepairs(b *bed) {
-	b.commit(event("canceled", "a"), event("advanced", "a"), event("due", "a"))
+	b.commit(newRow("canceled", "a"), newRow("advanced", "a"), newRow("due", "a"))
 	for _, id := range []string{"canceled", "advanced"} {
 		b.table.Edit(b.T, id, Edit{DueIn: ptr(24 * time.Hour)})
 	}
 	c := b.open()
-	scheduled, isNew := relay.Filter{States: []relay.State{relay.StateScheduled}}, relay.Filter{States: []relay.State{relay.StateNew}}
+	scheduled, isNew := event.Filter{States: []event.State{event.StateScheduled}}, event.Filter{States: []event.State{event.StateNew}}
 	require.Equal(b, []string{"canceled", "advanced"}, b.list(c, scheduled))
 	require.Equal(b, []string{"canceled", "advanced", "due"}, b.list(c, isNew))
 	blocking, err := c.Doubts(b.ctx, 10)
@@ -97,7 +97,7 @@ func adminScheduledRepairs(b *bed) {
 		return done
 	}
 	require.Zero(b, changed(c.Discard(b.ctx, isNew, "test", false)))
-	require.EqualValues(b, 1, changed(c.Discard(b.ctx, relay.Filter{EventIDs: []string{"canceled", "due"}}, "test", false)))
+	require.EqualValues(b, 1, changed(c.Discard(b.ctx, event.Filter{EventIDs: []string{"canceled", "due"}}, "test", false)))
 	require.EqualValues(b, 1, changed(c.Retry(b.ctx, scheduled, false)))
 	require.Equal(b, []string{"advanced", "due"}, b.list(c, isNew))
 	c.wait("the event to be due", func() bool { return c.counts().New.Value == 2 })
@@ -105,46 +105,46 @@ func adminScheduledRepairs(b *bed) {
 }
 
 func adminBehindScheduled(b *bed) {
-	b.commit(event("s1", "a"), event("s2", "a"), event("s3", "a"), event("s4", "a"), event("due", "a"))
+	b.commit(newRow("s1", "a"), newRow("s2", "a"), newRow("s3", "a"), newRow("s4", "a"), newRow("due", "a"))
 	for _, id := range []string{"s1", "s2", "s3", "s4"} {
 		b.table.Edit(b.T, id, Edit{DueIn: ptr(24 * time.Hour)})
 	}
 	counts, err := b.open().Counts(b.ctx, 2)
 	require.NoError(b, err)
-	require.Equal(b, relay.Count{Value: 1, Exact: true}, counts.New)
-	require.Equal(b, relay.Count{Value: 2}, counts.Scheduled)
+	require.Equal(b, event.Count{Value: 1, Exact: true}, counts.New)
+	require.Equal(b, event.Count{Value: 2}, counts.Scheduled)
 }
 
 func adminAbandoned(b *bed) {
-	b.commit(event("retried", "a"), event("discarded", "b"), event("live", "c"))
+	b.commit(newRow("retried", "a"), newRow("discarded", "b"), newRow("live", "c"))
 	for id, age := range map[string]time.Duration{"retried": time.Hour, "discarded": time.Hour, "live": 0} {
-		b.table.Edit(b.T, id, Edit{State: ptr(relay.StateSending), ClaimAge: &age})
+		b.table.Edit(b.T, id, Edit{State: ptr(event.StateSending), ClaimAge: &age})
 	}
-	c := b.open(func(o *relay.StoreOptions) { o.ClaimTimeout = 10 * time.Minute })
+	c := b.open(func(o *event.StoreOptions) { o.ClaimTimeout = 10 * time.Minute })
 	require.EqualValues(b, 3, c.counts().Sending.Value)
 	c.wait("a backlog age", func() bool { return c.counts().OldestPendingAge > 0 || !c.hasCreatedAt("live") })
-	require.Equal(b, []string{"retried", "discarded"}, b.list(c, relay.Filter{States: []relay.State{relay.StateAbandoned}}))
+	require.Equal(b, []string{"retried", "discarded"}, b.list(c, event.Filter{States: []event.State{event.StateAbandoned}}))
 	result := func(done, skipped int64, err error) [2]int64 {
 		require.NoError(b, err)
 		return [2]int64{done, skipped}
 	}
-	require.Equal(b, [2]int64{0, 1}, result(c.Discard(b.ctx, relay.Filter{Key: "b"}, "test", false)), "selected by neither id nor state")
-	require.Equal(b, [2]int64{1, 1}, result(c.Discard(b.ctx, relay.Filter{EventIDs: []string{"discarded", "live"}}, "test", false)))
-	require.Equal(b, [2]int64{1, 1}, result(c.Retry(b.ctx, relay.Filter{States: []relay.State{relay.StateSending}}, false)))
+	require.Equal(b, [2]int64{0, 1}, result(c.Discard(b.ctx, event.Filter{Key: "b"}, "test", false)), "selected by neither id nor state")
+	require.Equal(b, [2]int64{1, 1}, result(c.Discard(b.ctx, event.Filter{EventIDs: []string{"discarded", "live"}}, "test", false)))
+	require.Equal(b, [2]int64{1, 1}, result(c.Retry(b.ctx, event.Filter{States: []event.State{event.StateSending}}, false)))
 	require.Equal(b, b.failedState(), b.row("retried").State)
-	require.Equal(b, relay.StateSending, b.row("live").State)
+	require.Equal(b, event.StateSending, b.row("live").State)
 	if c.KeepsDiscarded() {
-		require.Equal(b, []string{"discarded"}, b.list(c, relay.Filter{States: []relay.State{relay.StateDiscarded}}))
+		require.Equal(b, []string{"discarded"}, b.list(c, event.Filter{States: []event.State{event.StateDiscarded}}))
 	}
-	require.Equal(b, []string{"retried"}, ids(c.until("the retried row", func(got []*relay.Event) bool { return len(got) > 0 })))
+	require.Equal(b, []string{"retried"}, ids(c.until("the retried row", func(got []*event.Event) bool { return len(got) > 0 })))
 }
 
 func adminDeletedDead(b *bed) {
 	c := b.open()
-	b.commit(event("dead", "a"))
+	b.commit(newRow("dead", "a"))
 	require.Equal(b, []string{"dead"}, c.fetch())
-	rows := []relay.RowID{b.row("dead").ID}
-	c.settle(c.outcome("dead", relay.StateDead))
+	rows := []event.RowID{b.row("dead").ID}
+	c.settle(c.outcome("dead", event.StateDead))
 	expect := func(dead int) {
 		counts := c.counts()
 		require.Zero(b, counts.New.Value)

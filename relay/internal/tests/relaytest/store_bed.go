@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // patience bounds every wait of the suite. Nothing waits that long unless it is broken.
@@ -20,12 +20,12 @@ const patience = time.Minute
 type bed struct {
 	*testing.T
 	h     Harness
-	claim relay.ClaimMode
+	claim event.ClaimMode
 	table Table
 	ctx   context.Context
 }
 
-func newBed(t *testing.T, h Harness, claim relay.ClaimMode) *bed {
+func newBed(t *testing.T, h Harness, claim event.ClaimMode) *bed {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	return &bed{T: t, h: h, claim: claim, table: h.Table(t), ctx: ctx}
@@ -35,20 +35,20 @@ func newBed(t *testing.T, h Harness, claim relay.ClaimMode) *bed {
 const suiteLanes = 16
 
 // open opens a store with the suite's defaults. With claim: lanes all of them are its own.
-func (b *bed) open(change ...func(*relay.StoreOptions)) *client {
+func (b *bed) open(change ...func(*event.StoreOptions)) *client {
 	b.Helper()
 	c := b.openLaneless(change...)
-	if b.claim == relay.ClaimLanes {
+	if b.claim == event.ClaimLanes {
 		c.own(allLanes()...)
 	}
 	return c
 }
 
 // openLaneless opens a store that has not been given any lane.
-func (b *bed) openLaneless(change ...func(*relay.StoreOptions)) *client {
+func (b *bed) openLaneless(change ...func(*event.StoreOptions)) *client {
 	b.Helper()
-	o := relay.StoreOptions{Name: "suite", Relay: "relay-1", Claim: b.claim, ClaimTimeout: 30 * time.Second}
-	if b.claim == relay.ClaimLanes {
+	o := event.StoreOptions{Name: "suite", Relay: "relay-1", Claim: b.claim, ClaimTimeout: 30 * time.Second}
+	if b.claim == event.ClaimLanes {
 		o.Lanes = suiteLanes
 	}
 	for _, f := range change {
@@ -56,7 +56,7 @@ func (b *bed) openLaneless(change ...func(*relay.StoreOptions)) *client {
 	}
 	st, err := b.table.Open(b.ctx, o)
 	require.NoError(b, err)
-	return &client{bed: b, Store: st, busy: map[relay.RowID]*relay.Event{}, rows: map[string]relay.RowID{}}
+	return &client{bed: b, Store: st, busy: map[event.RowID]*event.Event{}, rows: map[string]event.RowID{}}
 }
 
 // commit writes rows in one transaction.
@@ -75,13 +75,13 @@ func (b *bed) row(eventID string) Row {
 }
 
 // event is a plain row of a key.
-func event(id, key string) NewRow { return NewRow{EventID: id, AggregateID: key} }
+func newRow(id, key string) NewRow { return NewRow{EventID: id, AggregateID: key} }
 
 // events makes n rows named prefix001… of the keys in turn.
 func events(prefix string, n int, keys ...string) []NewRow {
 	rows := make([]NewRow, n)
 	for i := range rows {
-		rows[i] = event(fmt.Sprintf("%s%05d", prefix, i+1), keys[i%len(keys)])
+		rows[i] = newRow(fmt.Sprintf("%s%05d", prefix, i+1), keys[i%len(keys)])
 	}
 	return rows
 }
@@ -90,16 +90,16 @@ func events(prefix string, n int, keys ...string) []NewRow {
 type client struct {
 	*bed
 	Store
-	busy     map[relay.RowID]*relay.Event
-	rows     map[string]relay.RowID // of busy events and of earlier ones, by event id
-	blocked  []relay.Blocked
-	reopened []relay.Blocked
+	busy     map[event.RowID]*event.Event
+	rows     map[string]event.RowID // of busy events and of earlier ones, by event id
+	blocked  []event.Blocked
+	reopened []event.Blocked
 	marked   []string // events that were settled as SENT, FAILED or DEAD
 }
 
 // request is the next Fetch as the poller would ask it.
-func (c *client) request(limit int, maxBytes int64) relay.Fetch {
-	f := relay.Fetch{Limit: limit, MaxBytes: maxBytes, Blocked: slices.Clone(c.blocked), Reopened: c.reopened}
+func (c *client) request(limit int, maxBytes int64) event.Fetch {
+	f := event.Fetch{Limit: limit, MaxBytes: maxBytes, Blocked: slices.Clone(c.blocked), Reopened: c.reopened}
 	for row := range c.busy {
 		f.Busy = append(f.Busy, row)
 	}
@@ -108,7 +108,7 @@ func (c *client) request(limit int, maxBytes int64) relay.Fetch {
 }
 
 // fetchOnce reads once and keeps what came as busy.
-func (c *client) fetchOnce(limit int, maxBytes int64) relay.Fetched {
+func (c *client) fetchOnce(limit int, maxBytes int64) event.Fetched {
 	c.Helper()
 	f := c.request(limit, maxBytes)
 	got, err := c.Fetch(c.ctx, f)
@@ -130,7 +130,7 @@ func (c *client) fetchOnce(limit int, maxBytes int64) relay.Fetched {
 
 // checkOrder holds that each key's events of one answer ascend. Event ids of the suite sort as their
 // rows do, within a key.
-func (c *client) checkOrder(evs []*relay.Event) {
+func (c *client) checkOrder(evs []*event.Event) {
 	c.Helper()
 	last := map[string]string{}
 	for _, e := range evs {
@@ -148,9 +148,9 @@ func (c *client) fetch() []string {
 	return ids(c.fetchEvents(1000, 1<<20))
 }
 
-func (c *client) fetchEvents(limit int, maxBytes int64) []*relay.Event {
+func (c *client) fetchEvents(limit int, maxBytes int64) []*event.Event {
 	c.Helper()
-	var evs []*relay.Event
+	var evs []*event.Event
 	for n := 0; ; n++ {
 		require.Less(c, n, 10_000, "the store says More without end")
 		got := c.fetchOnce(limit, maxBytes)
@@ -163,9 +163,9 @@ func (c *client) fetchEvents(limit int, maxBytes int64) []*relay.Event {
 
 // until reads again and again, as an idle poller does, until done; for what a store may look at only
 // now and then, such as abandoned claims.
-func (c *client) until(what string, done func([]*relay.Event) bool) []*relay.Event {
+func (c *client) until(what string, done func([]*event.Event) bool) []*event.Event {
 	c.Helper()
-	var evs []*relay.Event
+	var evs []*event.Event
 	c.wait(what, func() bool {
 		evs = append(evs, c.fetchEvents(1000, 1<<20)...)
 		return done(evs)
@@ -186,7 +186,7 @@ func (c *client) wait(what string, done func() bool) {
 }
 
 // take returns the busy event of an id.
-func (c *client) take(id string) *relay.Event {
+func (c *client) take(id string) *event.Event {
 	c.Helper()
 	e, ok := c.busy[c.rows[id]]
 	if !ok || e.ID != id { // read since the last look, or never
@@ -200,16 +200,16 @@ func (c *client) take(id string) *relay.Event {
 }
 
 // outcome builds what the relay would write for a busy event.
-func (c *client) outcome(id string, s relay.State, change ...func(*relay.Outcome)) relay.Outcome {
+func (c *client) outcome(id string, s event.State, change ...func(*event.Outcome)) event.Outcome {
 	c.Helper()
 	e := c.take(id)
-	o := relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: s}
+	o := event.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: s}
 	switch s {
-	case relay.StateSent:
-		o.Receipt = relay.Receipt{Topic: "orders", Partition: 3, Offset: int64(len(id)) + 1000}
-	case relay.StateFailed:
+	case event.StateSent:
+		o.Receipt = event.Receipt{Topic: "orders", Partition: 3, Offset: int64(len(id)) + 1000}
+	case event.StateFailed:
 		o.Attempt, o.RetryAfter, o.LastError = true, time.Hour, "[retriable] TEST: refused"
-	case relay.StateDead:
+	case event.StateDead:
 		o.Attempt, o.LastError = true, "[permanent] TEST: refused for good"
 	}
 	for _, f := range change {
@@ -219,20 +219,20 @@ func (c *client) outcome(id string, s relay.State, change ...func(*relay.Outcome
 }
 
 // settle writes outcomes, all of which must apply, and frees their rows.
-func (c *client) settle(outs ...relay.Outcome) {
+func (c *client) settle(outs ...event.Outcome) {
 	c.Helper()
 	lost, err := c.Settle(c.ctx, outs)
 	require.NoError(c, err)
 	require.Empty(c, lost, "lost marks")
 	for _, o := range outs {
-		if o.State != relay.StateNew {
+		if o.State != event.StateNew {
 			c.marked = append(c.marked, o.EventID)
 		}
 	}
 	c.free(outs...)
 }
 
-func (c *client) free(outs ...relay.Outcome) {
+func (c *client) free(outs ...event.Outcome) {
 	for _, o := range outs {
 		delete(c.busy, o.Row)
 	}
@@ -241,9 +241,9 @@ func (c *client) free(outs ...relay.Outcome) {
 // sent settles all of the ids as SENT.
 func (c *client) sent(ids ...string) {
 	c.Helper()
-	outs := make([]relay.Outcome, len(ids))
+	outs := make([]event.Outcome, len(ids))
 	for i, id := range ids {
-		outs[i] = c.outcome(id, relay.StateSent)
+		outs[i] = c.outcome(id, event.StateSent)
 	}
 	c.settle(outs...)
 }
@@ -251,13 +251,13 @@ func (c *client) sent(ids ...string) {
 // block closes a key's gate behind the row of an event id.
 func (c *client) block(key, headID string) {
 	c.Helper()
-	c.blocked = append(c.blocked, relay.Blocked{Key: key, Head: c.row(headID).ID})
+	c.blocked = append(c.blocked, event.Blocked{Key: key, Head: c.row(headID).ID})
 }
 
 // reopen opens a key's gate: the next Fetch names it.
 func (c *client) reopen(key string) {
 	c.Helper()
-	i := slices.IndexFunc(c.blocked, func(b relay.Blocked) bool { return b.Key == key })
+	i := slices.IndexFunc(c.blocked, func(b event.Blocked) bool { return b.Key == key })
 	require.GreaterOrEqual(c, i, 0, "key %s is not blocked", key)
 	c.reopened = append(c.reopened, c.blocked[i])
 	c.blocked = slices.Delete(c.blocked, i, i+1)
@@ -269,7 +269,7 @@ func (b *bed) due(id string) {
 	b.table.Edit(b.T, id, Edit{DueIn: ptr(-time.Second)})
 }
 
-func ids(evs []*relay.Event) []string {
+func ids(evs []*event.Event) []string {
 	out := make([]string, len(evs))
 	for i := range evs {
 		out[i] = evs[i].ID

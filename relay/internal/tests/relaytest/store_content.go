@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func contentCases() []storeCase {
@@ -27,7 +27,7 @@ func contentCases() []storeCase {
 	}
 }
 
-func (b *bed) one(row NewRow) *relay.Event {
+func (b *bed) one(row NewRow) *event.Event {
 	b.Helper()
 	b.commit(row)
 	c := b.open()
@@ -41,7 +41,7 @@ func (b *bed) one(row NewRow) *relay.Event {
 }
 
 func contentHeaders(b *bed) {
-	row := event("e1", "K")
+	row := newRow("e1", "K")
 	row.Headers = `{"z":"last first","a":"é\u00e9\n","n":12345678901234567890.10,"t":true,"o":{"b":[1, 2]},"nil":null}`
 	got := map[string]string{}
 	var order []string
@@ -58,16 +58,16 @@ func contentHeaders(b *bed) {
 	if !b.h.Traits.NormalizesHeaders {
 		require.Equal(b, []string{"z", "a", "n", "t", "o", "nil"}, order)
 		require.Equal(b, `{"b":[1, 2]}`, got["o"], "as written")
-		row := event("e2", "K")
+		row := newRow("e2", "K")
 		row.Headers = `{"x":"1","x":"2"}`
-		require.Equal(b, []relay.Header{{Name: "x", Value: []byte("1")}, {Name: "x", Value: []byte("2")}},
+		require.Equal(b, []event.Header{{Name: "x", Value: []byte("1")}, {Name: "x", Value: []byte("2")}},
 			b.one(row).Headers, "names may repeat")
 	}
 }
 
 func contentNoHeaders(b *bed) {
 	for i, text := range []string{"", "{}", "null"} {
-		row := event(fmt.Sprintf("e%d", i), "K")
+		row := newRow(fmt.Sprintf("e%d", i), "K")
 		row.Headers = text
 		e := b.one(row)
 		require.NoError(b, e.Malformed)
@@ -76,24 +76,24 @@ func contentNoHeaders(b *bed) {
 }
 
 func contentMalformed(b *bed) {
-	bad := event("bad", "K")
+	bad := newRow("bad", "K")
 	bad.Headers = `{"a":"b","c":x}`
 	b.commit(bad)
-	cut := event("cut", "M")
+	cut := newRow("cut", "M")
 	cut.Headers = `{"a":"b`
-	b.commit(cut, event("good", "L"))
+	b.commit(cut, newRow("good", "L"))
 	c := b.open()
 	require.ElementsMatch(b, []string{"bad", "cut", "good"}, c.fetch(), "a malformed row does not hold the others")
 	require.EqualError(b, c.take("bad").Malformed, "headers: invalid JSON at 14")
 	require.EqualError(b, c.take("cut").Malformed, "headers: invalid JSON at 8")
 	require.NoError(b, c.take("good").Malformed)
-	c.settle(c.outcome("bad", relay.StateDead, func(o *relay.Outcome) { o.LastError = "headers: invalid JSON at 14" }),
-		c.outcome("good", relay.StateSent))
+	c.settle(c.outcome("bad", event.StateDead, func(o *event.Outcome) { o.LastError = "headers: invalid JSON at 14" }),
+		c.outcome("good", event.StateSent))
 }
 
 func contentNotObject(b *bed) {
 	for i, text := range []string{`["secret-value"]`, `"secret-value"`, `17`} {
-		row := event(fmt.Sprintf("e%d", i), "K")
+		row := newRow(fmt.Sprintf("e%d", i), "K")
 		row.Headers = text
 		e := b.one(row)
 		require.Error(b, e.Malformed)
@@ -103,7 +103,7 @@ func contentNotObject(b *bed) {
 }
 
 func contentPayload(b *bed) {
-	row := event("e1", "K")
+	row := newRow("e1", "K")
 	row.Payload = []byte(`{"b":1, "a":2,"b":3, "amt": 10.50}`)
 	e := b.one(row)
 	require.Equal(b, string(b.row("e1").Payload), string(e.Payload), "the column's own text, nothing re-encoded")
@@ -113,7 +113,7 @@ func contentPayload(b *bed) {
 }
 
 func contentDigits(b *bed) {
-	row := event("e1", "K")
+	row := newRow("e1", "K")
 	row.Payload = []byte(`{"account":1234567890123456789,"p":1.10,"wei":19876543210987654321}`)
 	got := string(b.one(row).Payload)
 	require.Equal(b, string(b.row("e1").Payload), got)
@@ -128,7 +128,7 @@ func contentBinary(b *bed) {
 	for i := range all {
 		all[i] = byte(i)
 	}
-	row := event("e1", "K")
+	row := newRow("e1", "K")
 	row.Payload = all
 	require.Equal(b, all, b.one(row).Payload)
 }

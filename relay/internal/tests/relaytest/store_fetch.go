@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func oneWriter(tr Traits) bool { return tr.OneWriter }
@@ -38,7 +38,7 @@ func fetchAge(b *bed) {
 	c, n := b.open(), 0
 	c.wait("an event that has an age", func() bool {
 		n++
-		b.commit(event(fmt.Sprintf("e%05d", n), "K"))
+		b.commit(newRow(fmt.Sprintf("e%05d", n), "K"))
 		evs := c.fetchEvents(10, 1<<20)
 		require.Len(b, evs, 1)
 		return evs[0].Age > 0 || evs[0].CreatedAt.IsZero()
@@ -71,20 +71,20 @@ func fetchColumns(b *bed) {
 		require.Equal(b, "billing", e.Topic)
 	}
 	if !b.h.Traits.NoHeaders {
-		require.Equal(b, []relay.Header{{Name: "h", Value: []byte("v")}}, e.Headers)
+		require.Equal(b, []event.Header{{Name: "h", Value: []byte("v")}}, e.Headers)
 	}
 	if !e.CreatedAt.IsZero() {
 		require.Equal(b, time.UTC, e.CreatedAt.Location())
 		require.Less(b, e.Age, time.Minute, "age by the database's clock")
 	}
-	if b.claim != relay.ClaimRows {
-		require.Equal(b, relay.StateNew, e.State)
+	if b.claim != event.ClaimRows {
+		require.Equal(b, event.StateNew, e.State)
 		require.Empty(b, e.Claim)
 		return
 	}
-	require.Equal(b, relay.StateSending, e.State)
+	require.Equal(b, event.StateSending, e.State)
 	require.NotEmpty(b, e.Claim)
-	require.Equal(b, relay.StateSending, b.row("e1").State)
+	require.Equal(b, event.StateSending, b.row("e1").State)
 }
 
 func fetchEmpty(b *bed) {
@@ -105,7 +105,7 @@ func fetchRolledBack(b *bed) {
 	}
 	tx.Rollback()
 	require.Empty(b, c.fetch(), "rows of a transaction that rolled back")
-	b.commit(event("real", "a"))
+	b.commit(newRow("real", "a"))
 	require.Equal(b, []string{"real"}, c.fetch())
 }
 
@@ -127,7 +127,7 @@ func fetchOrder(b *bed) {
 		b.commit(chunk...)
 	}
 	c := b.open()
-	var got []*relay.Event
+	var got []*event.Event
 	for len(got) < len(rows) {
 		part := c.fetchEvents(13, 1<<20)
 		require.NotEmpty(b, part)
@@ -141,8 +141,8 @@ func fetchOrder(b *bed) {
 func fetchLateIDs(b *bed) {
 	c := b.open()
 	late := b.table.Begin(b.T)
-	late.Insert(event("late", "A"))
-	b.commit(event("early", "B"))
+	late.Insert(newRow("late", "A"))
+	b.commit(newRow("early", "B"))
 	require.Equal(b, []string{"early"}, c.fetch())
 	c.sent("early")
 	require.Empty(b, c.fetch(), "the late row is not committed yet")
@@ -157,7 +157,7 @@ func fetchManyLateIDs(b *bed) {
 	for i := range open {
 		open[i] = b.table.Begin(b.T)
 		open[i].Insert(events(string(rune('a'+i)), 3, string(rune('A'+i)))...)
-		b.commit(event("x"+string(rune('a'+i)), "X"))
+		b.commit(newRow("x"+string(rune('a'+i)), "X"))
 	}
 	require.Len(b, c.fetch(), n)
 	for i := n - 1; i >= 0; i-- { // the youngest commits first, each third one rolls back
@@ -178,7 +178,7 @@ func fetchGapRolledBack(b *bed) {
 		name := string(rune('a' + i))
 		gone := b.table.Begin(b.T)
 		gone.Insert(events("gone-"+name, 2, "G")...)
-		b.commit(event("kept-"+name, "K"))
+		b.commit(newRow("kept-"+name, "K"))
 		require.Equal(b, []string{"kept-" + name}, c.fetch())
 		gone.Rollback()
 		require.Empty(b, c.fetch())
@@ -192,11 +192,11 @@ func fetchSerialised(b *bed) {
 	for i := range 10 {
 		n := string(rune('a' + i))
 		first := b.table.Begin(b.T)
-		first.Insert(event("e-"+n+"1", "K"))
-		b.commit(event("other-"+n, "L"))
+		first.Insert(newRow("e-"+n+"1", "K"))
+		b.commit(newRow("other-"+n, "L"))
 		require.Equal(b, []string{"other-" + n}, c.fetch())
 		first.Commit()
-		b.commit(event("e-"+n+"2", "K"))
+		b.commit(newRow("e-"+n+"2", "K"))
 		require.Equal(b, []string{"e-" + n + "1", "e-" + n + "2"}, c.fetch())
 	}
 }
@@ -206,8 +206,8 @@ func fetchSerialised(b *bed) {
 func fetchOverlapped(b *bed) {
 	overlap := func(earlier, later string) (commit func()) {
 		first, second := b.table.Begin(b.T), b.table.Begin(b.T)
-		first.Insert(event(earlier, "K"))
-		second.Insert(event(later, "K"))
+		first.Insert(newRow(earlier, "K"))
+		second.Insert(newRow(later, "K"))
 		second.Commit()
 		return first.Commit
 	}
@@ -251,7 +251,7 @@ func (b *bed) anyError(text string) *string {
 func fetchCancelled(b *bed) {
 	rows := events("e", 30, "a", "b")
 	b.commit(rows...)
-	c := b.open(func(o *relay.StoreOptions) { o.ClaimTimeout = time.Second })
+	c := b.open(func(o *event.StoreOptions) { o.ClaimTimeout = time.Second })
 	ended, cancel := context.WithCancel(b.ctx)
 	cancel()
 	_, err := c.Fetch(ended, c.request(100, 1<<20))
@@ -265,15 +265,15 @@ func fetchCancelled(b *bed) {
 		}
 	}
 	// A claim whose answer was lost comes back by its timeout; without claims the next read returns all.
-	c.until("every row", func([]*relay.Event) bool { return len(c.busy) == len(rows) })
+	c.until("every row", func([]*event.Event) bool { return len(c.busy) == len(rows) })
 }
 
 func fetchStates(b *bed) {
-	for _, s := range []relay.State{relay.StateSent, relay.StateDead} {
-		b.commit(event("e-"+string(s), "K"))
+	for _, s := range []event.State{event.StateSent, event.StateDead} {
+		b.commit(newRow("e-"+string(s), "K"))
 		b.table.Edit(b.T, "e-"+string(s), Edit{State: ptr(s)})
 	}
-	b.commit(event("new", "K"))
+	b.commit(newRow("new", "K"))
 	c := b.open()
 	require.Equal(b, []string{"new"}, c.fetch())
 }

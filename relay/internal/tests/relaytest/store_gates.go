@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func gateCases() []storeCase {
@@ -42,16 +42,16 @@ func gateHead(b *bed) {
 	b.commit(events("e", 3, "K")...)
 	c := b.open()
 	require.Equal(b, []string{"e00001"}, ids(c.fetchOnce(1, 1<<20).Events))
-	c.settle(c.outcome("e00001", relay.StateFailed))
+	c.settle(c.outcome("e00001", event.StateFailed))
 	c.block("K", "e00001")
-	b.commit(event("l1", "L"))
+	b.commit(newRow("l1", "L"))
 	require.Equal(b, []string{"l1"}, c.fetch(), "the head is not due, its successors wait")
 	b.due("e00001")
 	evs := c.fetchEvents(100, 1<<20)
 	require.Equal(b, []string{"e00001"}, ids(evs), "the head alone")
 	require.Equal(b, 1, evs[0].RetryCount)
-	if b.claim != relay.ClaimRows {
-		require.Equal(b, relay.StateFailed, evs[0].State)
+	if b.claim != event.ClaimRows {
+		require.Equal(b, event.StateFailed, evs[0].State)
 	}
 	require.Empty(b, c.fetch(), "the head is busy")
 	c.sent("e00001")
@@ -79,7 +79,7 @@ func gateReopenedMany(b *bed) {
 	c.block("K", "e00001")
 	require.Len(b, c.fetch(), 20)
 	c.reopen("K")
-	var got []*relay.Event
+	var got []*event.Event
 	for i := 0; len(got) < n+100; i++ {
 		part := c.fetchOnce(40, 1<<20)
 		require.NotEmpty(b, part.Events)
@@ -99,16 +99,16 @@ func gateReopenedTwice(b *bed) {
 	c.reopen("K")
 	require.Equal(b, []string{"e00001", "e00002", "e00003"}, ids(c.fetchOnce(3, 1<<20).Events))
 	c.sent("e00001")
-	c.settle(c.outcome("e00002", relay.StateFailed))
+	c.settle(c.outcome("e00002", event.StateFailed))
 	c.block("K", "e00002")
 	c.handBack("e00003")
-	b.commit(event("l1", "L"))
+	b.commit(newRow("l1", "L"))
 	require.Equal(b, []string{"l1"}, c.fetch())
 	b.due("e00002")
 	require.Equal(b, []string{"e00002"}, c.fetch())
 	c.sent("e00002")
 	c.reopen("K")
-	b.commit(event("f1", "K"))
+	b.commit(newRow("f1", "K"))
 	require.Equal(b, []string{
 		"e00003", "e00004", "e00005", "e00006", "e00007", "e00008", "e00009", "e00010", "f1",
 	}, c.fetch())
@@ -119,12 +119,12 @@ func gateHeadBehindItsKey(b *bed) {
 	b.commit(events("e", 12, "K")...)
 	c := b.open()
 	got := c.fetch()
-	c.blocked = append(c.blocked, relay.Blocked{Key: "K", Head: c.take(got[0]).Row})
+	c.blocked = append(c.blocked, event.Blocked{Key: "K", Head: c.take(got[0]).Row})
 	c.handBack(got[1:]...)
-	c.settle(c.outcome(got[0], relay.StateFailed, func(o *relay.Outcome) { o.RetryAfter = 0 }))
+	c.settle(c.outcome(got[0], event.StateFailed, func(o *event.Outcome) { o.RetryAfter = 0 }))
 	for limit, maxBytes := range map[int]int64{4: 1 << 20, 1000: 1} {
 		c.wait("the head", func() bool { return len(c.fetchOnce(limit, maxBytes).Events) > 0 })
-		c.settle(c.outcome(got[0], relay.StateFailed, func(o *relay.Outcome) { o.RetryAfter = 0 }))
+		c.settle(c.outcome(got[0], event.StateFailed, func(o *event.Outcome) { o.RetryAfter = 0 }))
 	}
 }
 
@@ -133,8 +133,8 @@ func gateManyHeads(b *bed) {
 	b.commit(rows...)
 	c := b.open()
 	for _, id := range c.fetch() {
-		c.blocked = append(c.blocked, relay.Blocked{Key: *c.take(id).Key, Head: c.take(id).Row})
-		c.settle(c.outcome(id, relay.StateFailed, func(o *relay.Outcome) { o.RetryAfter = 0 }))
+		c.blocked = append(c.blocked, event.Blocked{Key: *c.take(id).Key, Head: c.take(id).Row})
+		c.settle(c.outcome(id, event.StateFailed, func(o *event.Outcome) { o.RetryAfter = 0 }))
 	}
 	c.wait("each head, with a small limit", func() bool {
 		c.fetchOnce(5, 1<<20)
@@ -146,16 +146,16 @@ func gateManyHeads(b *bed) {
 // up in the table, without claims nothing is written. A key that is open is named as reopened.
 func (c *client) handBack(ids ...string) {
 	c.Helper()
-	var outs []relay.Outcome
+	var outs []event.Outcome
 	for _, id := range ids {
 		e := c.take(id)
-		outs = append(outs, c.outcome(id, relay.StateNew))
-		closed := func(b relay.Blocked) bool { return e.Key != nil && b.Key == *e.Key }
+		outs = append(outs, c.outcome(id, event.StateNew))
+		closed := func(b event.Blocked) bool { return e.Key != nil && b.Key == *e.Key }
 		if e.Key != nil && !slices.ContainsFunc(c.blocked, closed) {
-			c.reopened = append(c.reopened, relay.Blocked{Key: *e.Key, Head: e.Row})
+			c.reopened = append(c.reopened, event.Blocked{Key: *e.Key, Head: e.Row})
 		}
 	}
-	if c.claim == relay.ClaimRows {
+	if c.claim == event.ClaimRows {
 		lost, err := c.Settle(c.ctx, outs)
 		require.NoError(c, err)
 		require.Empty(c, lost)
@@ -166,10 +166,10 @@ func (c *client) handBack(ids ...string) {
 func gateLateID(b *bed) {
 	c := b.open()
 	late := b.table.Begin(b.T)
-	late.Insert(event("a-late", "K"))
+	late.Insert(newRow("a-late", "K"))
 	b.commit(events("e", 3, "K")...)
 	require.Equal(b, []string{"e00001"}, ids(c.fetchOnce(1, 1<<20).Events))
-	c.settle(c.outcome("e00001", relay.StateFailed))
+	c.settle(c.outcome("e00001", event.StateFailed))
 	c.block("K", "e00001")
 	require.Empty(b, c.fetch())
 	late.Commit() // lower than the head: it may not pass the closed gate, and must not be forgotten
@@ -185,7 +185,7 @@ func gateHandedBack(b *bed) {
 	b.commit(events("e", 6, "a", "b")...)
 	c := b.open()
 	require.Len(b, c.fetch(), 6)
-	for id, e := range map[string]relay.State{"e00001": relay.StateSent, "e00002": relay.StateSent} {
+	for id, e := range map[string]event.State{"e00001": event.StateSent, "e00002": event.StateSent} {
 		c.settle(c.outcome(id, e))
 	}
 	c.handBack("e00003", "e00004", "e00005", "e00006")
@@ -202,7 +202,7 @@ func gateHeadsOnly(b *bed) {
 	b.commit(events("e", 4, "a", "b")...)
 	c := b.open()
 	require.Equal(b, []string{"e00001", "e00002"}, ids(c.fetchOnce(2, 1<<20).Events))
-	c.settle(c.outcome("e00001", relay.StateFailed), c.outcome("e00002", relay.StateFailed))
+	c.settle(c.outcome("e00001", event.StateFailed), c.outcome("e00002", event.StateFailed))
 	c.block("a", "e00001")
 	b.due("e00001")
 	b.due("e00002") // due, and the head of no closed gate
@@ -219,12 +219,12 @@ func gateManyWaiting(b *bed) {
 	const n = 300
 	rows := make([]NewRow, n)
 	for i := range rows {
-		rows[i] = event(fmt.Sprintf("bad%04d", i), fmt.Sprintf("bad-key-%d", i))
+		rows[i] = newRow(fmt.Sprintf("bad%04d", i), fmt.Sprintf("bad-key-%d", i))
 	}
 	b.commit(rows...)
 	c := b.open()
 	for _, id := range c.fetch() {
-		c.settle(c.outcome(id, relay.StateFailed, func(o *relay.Outcome) { o.RetryAfter = time.Hour }))
+		c.settle(c.outcome(id, event.StateFailed, func(o *event.Outcome) { o.RetryAfter = time.Hour }))
 		c.block(fmt.Sprintf("bad-key-%d", mustInt(id[3:])), id)
 	}
 	good := events("good", 50, "x", "y")
@@ -241,14 +241,14 @@ func gateManyDead(b *bed) {
 	const n = 1000
 	rows := make([]NewRow, n)
 	for i := range rows {
-		rows[i] = event(fmt.Sprintf("bad%04d", i), fmt.Sprintf("bad-key-%d", i))
+		rows[i] = newRow(fmt.Sprintf("bad%04d", i), fmt.Sprintf("bad-key-%d", i))
 	}
 	b.commit(rows...)
 	c := b.open()
-	outs := []relay.Outcome{}
+	outs := []event.Outcome{}
 	for _, id := range c.fetch() {
-		outs = append(outs, c.outcome(id, relay.StateDead))
-		c.blocked = append(c.blocked, relay.Blocked{Key: fmt.Sprintf("bad-key-%d", mustInt(id[3:])), Head: c.take(id).Row})
+		outs = append(outs, c.outcome(id, event.StateDead))
+		c.blocked = append(c.blocked, event.Blocked{Key: fmt.Sprintf("bad-key-%d", mustInt(id[3:])), Head: c.take(id).Row})
 	}
 	require.Len(b, outs, n)
 	c.settle(outs...)
@@ -267,13 +267,13 @@ func gateManyDead(b *bed) {
 func gateManyDueOfOneKey(b *bed) {
 	const n = 400
 	b.commit(events("k", n, "K")...)
-	b.commit(event("other", "L"))
+	b.commit(newRow("other", "L"))
 	c := b.open()
 	got := c.fetch()
 	require.Len(b, got, n+1)
-	var outs []relay.Outcome
+	var outs []event.Outcome
 	for _, id := range got {
-		outs = append(outs, c.outcome(id, relay.StateFailed))
+		outs = append(outs, c.outcome(id, event.StateFailed))
 	}
 	c.settle(outs...)
 	c.block("K", "k00001")
@@ -289,7 +289,7 @@ func gateManyDueOfOneKey(b *bed) {
 	require.Contains(b, ids(values(c.busy)), "other")
 }
 
-func values(m map[relay.RowID]*relay.Event) (evs []*relay.Event) {
+func values(m map[event.RowID]*event.Event) (evs []*event.Event) {
 	for _, e := range m {
 		evs = append(evs, e)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func historyCases() []storeCase {
@@ -38,7 +38,7 @@ func historyRandom(b *bed) {
 				tx := b.table.Begin(b.T)
 				var rows []NewRow
 				for j := range 1 + rnd.IntN(3) {
-					rows = append(rows, event(fmt.Sprintf("k%d-%04d-%d", w, i, j), fmt.Sprintf("k%d", w)))
+					rows = append(rows, newRow(fmt.Sprintf("k%d-%04d-%d", w, i, j), fmt.Sprintf("k%d", w)))
 				}
 				tx.Insert(rows...)
 				if rnd.IntN(5) == 0 {
@@ -111,7 +111,7 @@ func historyRandom(b *bed) {
 // sent.
 func (c *client) actAtRandom(rnd *rand.Rand) (sent int) {
 	c.Helper()
-	byKey := map[string][]*relay.Event{}
+	byKey := map[string][]*event.Event{}
 	for _, e := range sortedByID(values(c.busy)) {
 		byKey[*e.Key] = append(byKey[*e.Key], e)
 	}
@@ -135,8 +135,8 @@ func (c *client) actAtRandom(rnd *rand.Rand) (sent int) {
 		}
 		if c.headOf(key) == "" && rnd.IntN(2) == 0 {
 			head := evs[n]
-			c.blocked = append(c.blocked, relay.Blocked{Key: key, Head: head.Row})
-			c.settle(c.outcome(head.ID, relay.StateFailed, func(o *relay.Outcome) { o.RetryAfter = 0 }))
+			c.blocked = append(c.blocked, event.Blocked{Key: key, Head: head.Row})
+			c.settle(c.outcome(head.ID, event.StateFailed, func(o *event.Outcome) { o.RetryAfter = 0 }))
 			n++
 		}
 		var rest []string
@@ -150,7 +150,7 @@ func (c *client) actAtRandom(rnd *rand.Rand) (sent int) {
 	return sent
 }
 
-func (c *client) headOf(key string) relay.RowID {
+func (c *client) headOf(key string) event.RowID {
 	for _, b := range c.blocked {
 		if b.Key == key {
 			return b.Head
@@ -159,7 +159,7 @@ func (c *client) headOf(key string) relay.RowID {
 	return ""
 }
 
-func sortedByID(evs []*relay.Event) []*relay.Event {
+func sortedByID(evs []*event.Event) []*event.Event {
 	for i := range evs {
 		for j := i; j > 0 && evs[j].ID < evs[j-1].ID; j-- {
 			evs[j], evs[j-1] = evs[j-1], evs[j]

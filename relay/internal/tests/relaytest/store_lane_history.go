@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // laneHistoryRun is two relays that pass lanes between them while writers write.
@@ -24,7 +24,7 @@ type laneHistoryRun struct {
 	unread  [suiteLanes]bool // the owner has not read since it got the lane
 	step    int
 	first   map[string]string // by key, the last event that came for the first time
-	seen    map[string]*relay.Event
+	seen    map[string]*event.Event
 	sent    map[string]bool
 	markAt  map[string]int // by event id, the step of its first mark
 	reports []lowReport
@@ -49,12 +49,12 @@ type lowReport struct {
 func laneHistory(b *bed) {
 	seed := b.seed()
 	h := &laneHistoryRun{
-		bed: b, rnd: rand.New(rand.NewPCG(seed, 99)), first: map[string]string{}, seen: map[string]*relay.Event{},
+		bed: b, rnd: rand.New(rand.NewPCG(seed, 99)), first: map[string]string{}, seen: map[string]*event.Event{},
 		sent: map[string]bool{}, markAt: map[string]int{}, committed: map[string]string{}, writing: true,
 	}
 	h.write(seed)
 	for i := range h.relays {
-		h.relays[i] = b.openLaneless(func(o *relay.StoreOptions) { o.Relay = fmt.Sprintf("relay-%d", i) })
+		h.relays[i] = b.openLaneless(func(o *event.StoreOptions) { o.Relay = fmt.Sprintf("relay-%d", i) })
 	}
 	for n := range h.owner {
 		h.owner[n] = h.rnd.IntN(2)
@@ -97,7 +97,7 @@ func (h *laneHistoryRun) write(seed uint64) {
 				tx := h.table.Begin(h.T)
 				var rows []NewRow
 				for j := range 1 + rnd.IntN(3) {
-					rows = append(rows, event(fmt.Sprintf("w%d-%04d-%d", w, i, j), fmt.Sprintf("k%d-%d", w, rnd.IntN(6))))
+					rows = append(rows, newRow(fmt.Sprintf("w%d-%04d-%d", w, i, j), fmt.Sprintf("k%d-%d", w, rnd.IntN(6))))
 				}
 				tx.Insert(rows...)
 				if rnd.IntN(5) == 0 {
@@ -144,10 +144,10 @@ func (h *laneHistoryRun) missing() {
 // tell calls Own for one relay.
 func (h *laneHistoryRun) tell(i int) {
 	h.Helper()
-	var own []relay.OwnLane
+	var own []event.OwnLane
 	for n, o := range h.owner {
 		if o == i {
-			own = append(own, relay.OwnLane{Lane: int32(n), Low: h.low[n]})
+			own = append(own, event.OwnLane{Lane: int32(n), Low: h.low[n]})
 		}
 	}
 	h.relays[i].own(own...)
@@ -182,7 +182,7 @@ func (h *laneHistoryRun) noteMarks(i int) {
 		if _, again := h.markAt[id]; !again {
 			h.markAt[id] = h.step
 		}
-		if !slices.ContainsFunc(c.blocked, func(b relay.Blocked) bool { return b.Head == h.seen[id].Row }) {
+		if !slices.ContainsFunc(c.blocked, func(b event.Blocked) bool { return b.Head == h.seen[id].Row }) {
 			h.sent[id] = true
 		}
 	}
@@ -233,7 +233,7 @@ func (h *laneHistoryRun) move(n int32) {
 				c.sent(e.ID)
 			}
 		}
-		mine := func(b relay.Blocked) bool { return lane(b.Key) == n }
+		mine := func(b event.Blocked) bool { return lane(b.Key) == n }
 		c.blocked = slices.DeleteFunc(slices.Clone(c.blocked), mine)
 		c.reopened = slices.DeleteFunc(slices.Clone(c.reopened), mine)
 		h.noteMarks(from)
@@ -249,7 +249,7 @@ func (h *laneHistoryRun) move(n int32) {
 	for _, d := range ds {
 		require.Equal(h, to, h.owner[lane(d.Key)])
 		if lane(d.Key) == n && c.headOf(d.Key) == "" {
-			c.blocked = append(c.blocked, relay.Blocked{Key: d.Key, Head: d.Row})
+			c.blocked = append(c.blocked, event.Blocked{Key: d.Key, Head: d.Row})
 		}
 	}
 }

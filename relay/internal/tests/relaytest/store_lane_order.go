@@ -3,7 +3,7 @@ package relaytest
 import (
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // laneGates: rows that were passed over or handed back before a lane came must come after it.
@@ -13,7 +13,7 @@ func laneGates(b *bed) {
 	c := b.openLaneless()
 	c.own(lanes(1)...)
 	require.Equal(b, []string{"e00001"}, ids(c.fetchOnce(1, 1<<20).Events))
-	c.settle(c.outcome("e00001", relay.StateFailed))
+	c.settle(c.outcome("e00001", event.StateFailed))
 	c.block(a, "e00001")
 	require.Empty(b, c.fetch(), "3, 5 and 7 are passed over")
 	c.own(lanes(1, 2)...)
@@ -42,7 +42,7 @@ func laneAhead(b *bed) {
 	require.Empty(b, other.fetch())
 	low := other.Low()
 	require.NoError(b, other.Close())
-	c.own(relay.OwnLane{Lane: 1}, relay.OwnLane{Lane: 2, Low: low})
+	c.own(event.OwnLane{Lane: 1}, event.OwnLane{Lane: 2, Low: low})
 	b.commit(events("f", 2, a, z)...)
 	require.Len(b, c.fetch(), 10, "what was not read, and the new one of the other lane")
 	c.reopen(a)
@@ -57,8 +57,8 @@ func laneLate(b *bed) {
 	for i, early := range []bool{true, false} { // committed before the lane is taken, and after
 		n := string(rune('a' + i))
 		late := b.table.Begin(b.T)
-		late.Insert(event(n+"-1late", z), event(n+"-1late-a", a))
-		b.commit(event(n+"-2", a), event(n+"-2z", z))
+		late.Insert(newRow(n+"-1late", z), newRow(n+"-1late-a", a))
+		b.commit(newRow(n+"-2", a), newRow(n+"-2z", z))
 		require.Equal(b, []string{n + "-2"}, c.fetch())
 		c.sent(n + "-2")
 		require.Empty(b, c.fetch())
@@ -82,15 +82,15 @@ func laneLate(b *bed) {
 	other := b.openLaneless(second)
 	other.own(lanes(2)...)
 	late := b.table.Begin(b.T)
-	late.Insert(event("c-1late", z))
-	b.commit(event("c-2", z), event("c-2a", a))
+	late.Insert(newRow("c-1late", z))
+	b.commit(newRow("c-2", z), newRow("c-2a", a))
 	require.Equal(b, []string{"c-2"}, other.fetch())
 	require.Equal(b, []string{"c-2a"}, c.fetch())
 	other.sent("c-2")
 	require.Empty(b, other.fetch())
 	low := other.Low()
 	require.NoError(b, other.Close())
-	c.own(relay.OwnLane{Lane: 1}, relay.OwnLane{Lane: 2, Low: low})
+	c.own(event.OwnLane{Lane: 1}, event.OwnLane{Lane: 2, Low: low})
 	require.Empty(b, c.fetch())
 	late.Commit()
 	require.Equal(b, []string{"c-1late"}, c.fetch())

@@ -3,11 +3,11 @@ package relaytest
 import (
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func laneVerdictCases() []storeCase {
-	lanes := relay.ClaimLanes
+	lanes := event.ClaimLanes
 	noStatus := func(tr Traits) bool { return tr.NoStatus }
 	return []storeCase{
 		{name: "a late verdict is told before later events of its key", run: verdictTold, only: lanes, skip: noStatus},
@@ -20,9 +20,9 @@ func laneVerdictCases() []storeCase {
 
 // told reads until the table has no more to give. No event may come before what is in doubt of its key has been told;
 // events of keys that are told to be in doubt go back, as the relay hands them back.
-func (c *client) told() (events []string, doubts map[string]relay.Doubt) {
+func (c *client) told() (events []string, doubts map[string]event.Doubt) {
 	c.Helper()
-	doubts = map[string]relay.Doubt{}
+	doubts = map[string]event.Doubt{}
 	for more := true; more; {
 		got := c.fetchOnce(1000, 1<<20)
 		more = got.More
@@ -33,7 +33,7 @@ func (c *client) told() (events []string, doubts map[string]relay.Doubt) {
 		}
 		for key, d := range doubts {
 			if c.headOf(key) == "" {
-				c.blocked = append(c.blocked, relay.Blocked{Key: key, Head: d.Row})
+				c.blocked = append(c.blocked, event.Blocked{Key: key, Head: d.Row})
 			}
 		}
 		for _, e := range got.Events {
@@ -48,7 +48,7 @@ func (c *client) told() (events []string, doubts map[string]relay.Doubt) {
 }
 
 // wantTold holds that the rows in doubt are told with their states, and nothing else.
-func (b *bed) wantTold(doubts map[string]relay.Doubt, want map[string]relay.State) {
+func (b *bed) wantTold(doubts map[string]event.Doubt, want map[string]event.State) {
 	b.Helper()
 	require.Len(b, doubts, len(want))
 	for id, state := range want {
@@ -69,11 +69,11 @@ func verdictTold(b *bed) {
 	b.commit(events("e", 2, "a", "b")...)
 	late, owner := b.open(), b.open(second)
 	require.Len(b, late.fetch(), 2)
-	late.settle(late.outcome("e00001", relay.StateFailed), late.outcome("e00002", relay.StateDead))
+	late.settle(late.outcome("e00001", event.StateFailed), late.outcome("e00002", event.StateDead))
 	b.commit(events("f", 3, "a", "b", "c")...)
 	got, doubts := owner.told()
 	require.Equal(b, []string{"f00003"}, got)
-	b.wantTold(doubts, map[string]relay.State{"e00001": relay.StateFailed, "e00002": relay.StateDead})
+	b.wantTold(doubts, map[string]event.State{"e00001": event.StateFailed, "e00002": event.StateDead})
 	b.commit(events("g", 3, "a", "b", "c")...)
 	got, doubts = owner.told()
 	require.Equal(b, []string{"g00003"}, got)
@@ -101,10 +101,10 @@ func verdictBehind(b *bed) {
 	for _, id := range []string{"e00001", "e00002", "e00004", "e00005"} {
 		delete(owner.busy, b.row(id).ID)
 	}
-	late.settle(late.outcome("e00001", relay.StateFailed), late.outcome("e00002", relay.StateDead), late.outcome("e00003", relay.StateFailed))
+	late.settle(late.outcome("e00001", event.StateFailed), late.outcome("e00002", event.StateDead), late.outcome("e00003", event.StateFailed))
 	got, doubts := owner.told()
 	require.Empty(b, got)
-	b.wantTold(doubts, map[string]relay.State{"e00001": relay.StateFailed, "e00002": relay.StateDead})
+	b.wantTold(doubts, map[string]event.State{"e00001": event.StateFailed, "e00002": event.StateDead})
 }
 
 // verdictPassed: the new owner has passed over the event while its key was blocked.
@@ -113,17 +113,17 @@ func verdictPassed(b *bed) {
 	late, owner := b.open(), b.open(second)
 	require.Len(b, late.fetch(), 6)
 	require.Equal(b, []string{"e00001"}, ids(owner.fetchOnce(1, 1<<20).Events))
-	owner.settle(owner.outcome("e00001", relay.StateFailed))
+	owner.settle(owner.outcome("e00001", event.StateFailed))
 	owner.block("a", "e00001")
 	require.Equal(b, []string{"e00002", "e00004", "e00006"}, owner.fetch())
-	late.settle(late.outcome("e00003", relay.StateDead))
+	late.settle(late.outcome("e00003", event.StateDead))
 	b.due("e00001")
 	require.Equal(b, []string{"e00001"}, owner.fetch())
 	owner.sent("e00001", "e00002", "e00004", "e00006")
 	owner.reopen("a")
 	got, doubts := owner.told()
 	require.Empty(b, got)
-	b.wantTold(doubts, map[string]relay.State{"e00003": relay.StateDead})
+	b.wantTold(doubts, map[string]event.State{"e00003": event.StateDead})
 	b.discard(owner, "e00003")
 	owner.reopen("a")
 	require.Equal(b, []string{"e00005"}, owner.fetch())
@@ -132,20 +132,20 @@ func verdictPassed(b *bed) {
 // verdictInGap: the event commits behind others that the new owner has read, and is judged before that looks.
 func verdictInGap(b *bed) {
 	late, owner := b.open(), b.open(second)
-	for i, state := range []relay.State{relay.StateFailed, relay.StateDead} {
+	for i, state := range []event.State{event.StateFailed, event.StateDead} {
 		n := string(rune('a' + i))
 		tx := b.table.Begin(b.T)
-		tx.Insert(event(n+"1", "a"+n))
-		b.commit(event(n+"2", "b"+n))
+		tx.Insert(newRow(n+"1", "a"+n))
+		b.commit(newRow(n+"2", "b"+n))
 		require.Equal(b, []string{n + "2"}, owner.fetch())
 		owner.sent(n + "2")
 		tx.Commit()
 		require.Contains(b, late.fetch(), n+"1")
 		late.settle(late.outcome(n+"1", state))
-		b.commit(event(n+"3", "a"+n))
+		b.commit(newRow(n+"3", "a"+n))
 		got, doubts := owner.told()
 		require.Empty(b, got)
-		b.wantTold(doubts, map[string]relay.State{n + "1": state})
+		b.wantTold(doubts, map[string]event.State{n + "1": state})
 	}
 }
 
@@ -156,16 +156,16 @@ func verdictOfNoInterest(b *bed) {
 	b.commit(events("e", 3, one, given, other)...)
 	late, owner := b.open(), b.openLaneless(second)
 	owner.own(lanes(1)...)
-	skip := b.open(func(o *relay.StoreOptions) { o.Relay, o.OnDead = "relay-3", relay.OnDeadSkip })
+	skip := b.open(func(o *event.StoreOptions) { o.Relay, o.OnDead = "relay-3", event.OnDeadSkip })
 	require.Len(b, late.fetch(), 3)
-	late.settle(late.outcome("e00001", relay.StateDead), late.outcome("e00002", relay.StateDead), late.outcome("e00003", relay.StateFailed))
+	late.settle(late.outcome("e00001", event.StateDead), late.outcome("e00002", event.StateDead), late.outcome("e00003", event.StateFailed))
 	b.discard(late, "e00002")
 	b.commit(events("f", 3, one, given, other)...)
 	got, doubts := owner.told()
 	require.Equal(b, []string{"f00002"}, got)
-	b.wantTold(doubts, map[string]relay.State{"e00001": relay.StateDead})
+	b.wantTold(doubts, map[string]event.State{"e00001": event.StateDead})
 
 	got, doubts = skip.told()
 	require.Equal(b, []string{"f00001", "f00002"}, got)
-	b.wantTold(doubts, map[string]relay.State{"e00003": relay.StateFailed})
+	b.wantTold(doubts, map[string]event.State{"e00003": event.StateFailed})
 }

@@ -7,11 +7,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func laneWaitCases() []storeCase {
-	lanes := relay.ClaimLanes
+	lanes := event.ClaimLanes
 	noStatus := func(tr Traits) bool { return tr.NoStatus }
 	return []storeCase{
 		{name: "Low is not kept down by keys that wait", run: waitLow, only: lanes, skip: noStatus},
@@ -35,11 +35,11 @@ func (b *bed) waiting(c *client, n int) (keys []string, low string) {
 		rows = append(rows, events(fmt.Sprintf("w%d-", i), 3, key)...)
 	}
 	b.commit(rows...)
-	var dead []relay.Outcome
+	var dead []event.Outcome
 	c.fetchEvents(1000, 1<<20)
 	for i, key := range keys {
 		id := fmt.Sprintf("w%d-00001", i)
-		dead = append(dead, c.outcome(id, relay.StateDead))
+		dead = append(dead, c.outcome(id, event.StateDead))
 		c.block(key, id)
 	}
 	c.settle(dead...)
@@ -68,7 +68,7 @@ func (b *bed) heir(low string) *client {
 	require.NoError(b, err)
 	for _, d := range ds {
 		if c.headOf(d.Key) == "" {
-			c.blocked = append(c.blocked, relay.Blocked{Key: d.Key, Head: d.Row})
+			c.blocked = append(c.blocked, event.Blocked{Key: d.Key, Head: d.Row})
 		}
 	}
 	return c
@@ -143,7 +143,7 @@ func waitAdded(b *bed) {
 	other := b.openLaneless(second)
 	other.own(lanes(3)...)
 	require.Empty(b, other.fetch())
-	c.own(relay.OwnLane{Lane: 1}, relay.OwnLane{Lane: 2}, relay.OwnLane{Lane: 3, Low: other.Low()})
+	c.own(event.OwnLane{Lane: 1}, event.OwnLane{Lane: 2}, event.OwnLane{Lane: 3, Low: other.Low()})
 	b.commit(events("y", 1, keyIn(3, 0))...)
 	require.Equal(b, []string{"y00001"}, c.fetch())
 	b.discard(c, "w0-00001")

@@ -8,11 +8,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func laneCases() []storeCase {
-	lanes := relay.ClaimLanes
+	lanes := event.ClaimLanes
 	noStatus := func(tr Traits) bool { return tr.NoStatus }
 	return []storeCase{
 		{name: "no row comes before the first Own", run: laneNone, only: lanes},
@@ -33,16 +33,16 @@ func laneCases() []storeCase {
 }
 
 // lanes makes the argument of Own, without a position.
-func lanes(numbers ...int32) []relay.OwnLane {
-	out := make([]relay.OwnLane, len(numbers))
+func lanes(numbers ...int32) []event.OwnLane {
+	out := make([]event.OwnLane, len(numbers))
 	for i, n := range numbers {
 		out[i].Lane = n
 	}
 	return out
 }
 
-func allLanes() []relay.OwnLane {
-	out := make([]relay.OwnLane, suiteLanes)
+func allLanes() []event.OwnLane {
+	out := make([]event.OwnLane, suiteLanes)
 	for i := range out {
 		out[i].Lane = int32(i)
 	}
@@ -50,15 +50,15 @@ func allLanes() []relay.OwnLane {
 }
 
 // half are the even lanes, or the odd ones.
-func half(odd int32) []relay.OwnLane {
-	var out []relay.OwnLane
+func half(odd int32) []event.OwnLane {
+	var out []event.OwnLane
 	for n := odd; n < suiteLanes; n += 2 {
-		out = append(out, relay.OwnLane{Lane: n})
+		out = append(out, event.OwnLane{Lane: n})
 	}
 	return out
 }
 
-func lane(key string) int32 { return relay.LaneOf(key, suiteLanes) }
+func lane(key string) int32 { return event.LaneOf(key, suiteLanes) }
 
 // keyIn finds the nth key of a lane.
 func keyIn(want int32, nth int) string {
@@ -71,7 +71,7 @@ func keyIn(want int32, nth int) string {
 	}
 }
 
-func (c *client) own(lanes ...relay.OwnLane) {
+func (c *client) own(lanes ...event.OwnLane) {
 	c.Helper()
 	require.NoError(c, c.Own(c.ctx, lanes))
 }
@@ -108,20 +108,20 @@ func (b *bed) nastyKeys() []string {
 }
 
 // EachLane reads a table of n lanes lane by lane and returns the keys that came, of rows without one the row: all
-// were of the lane that relay.LaneOf gives.
-func EachLane(t testing.TB, s relay.LaneStore, n int32) (keys []string) {
+// were of the lane that event.LaneOf gives.
+func EachLane(t testing.TB, s event.LaneStore, n int32) (keys []string) {
 	t.Helper()
-	var busy []relay.RowID
+	var busy []event.RowID
 	for lane := range n {
-		require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: lane}}))
-		got, err := s.Fetch(t.Context(), relay.Fetch{Limit: 1000, MaxBytes: 1 << 20, Busy: busy})
+		require.NoError(t, s.Own(t.Context(), []event.OwnLane{{Lane: lane}}))
+		got, err := s.Fetch(t.Context(), event.Fetch{Limit: 1000, MaxBytes: 1 << 20, Busy: busy})
 		require.NoError(t, err)
 		for _, e := range got.Events {
 			text := string(e.Row)
 			if e.Key != nil {
 				text = *e.Key
 			}
-			require.Equal(t, lane, relay.LaneOf(text, n), "%q", text)
+			require.Equal(t, lane, event.LaneOf(text, n), "%q", text)
 			keys, busy = append(keys, text), append(busy, e.Row)
 		}
 	}
@@ -198,7 +198,7 @@ func laneRemoved(b *bed) {
 	}
 	require.Len(b, back, 5)
 	require.Empty(b, c.fetch())
-	c.own(relay.OwnLane{Lane: 1}, relay.OwnLane{Lane: 2, Low: low})
+	c.own(event.OwnLane{Lane: 1}, event.OwnLane{Lane: 2, Low: low})
 	got := c.fetchEvents(6, 1<<20)
 	require.Len(b, got, 20)
 	c.checkOrder(got)
@@ -220,8 +220,8 @@ func laneSame(b *bed) {
 
 func laneWrong(b *bed) {
 	c := b.open()
-	b.commit(event("e1", "a"))
-	for _, wrong := range [][]relay.OwnLane{lanes(suiteLanes), lanes(-1), lanes(3, 4, 3)} {
+	b.commit(newRow("e1", "a"))
+	for _, wrong := range [][]event.OwnLane{lanes(suiteLanes), lanes(-1), lanes(3, 4, 3)} {
 		require.Error(b, c.Own(b.ctx, wrong))
 	}
 	require.Equal(b, []string{"e1"}, c.fetch(), "the lanes of before stay")
@@ -256,14 +256,14 @@ func laneFailed(b *bed) {
 	b.commit(events("e", 2, a, z)...)
 	c := b.open()
 	require.Len(b, c.fetch(), 2)
-	c.settle(c.outcome("e00001", relay.StateFailed), c.outcome("e00002", relay.StateFailed))
+	c.settle(c.outcome("e00001", event.StateFailed), c.outcome("e00002", event.StateFailed))
 	b.due("e00001")
 	b.due("e00002")
 	c.own(lanes(2)...)
 	require.Equal(b, []string{"e00002"}, c.fetch())
 	require.Empty(b, c.fetch())
 	c.own(lanes(1, 2)...)
-	c.until("the other retry", func([]*relay.Event) bool { return len(c.busy) == 2 })
+	c.until("the other retry", func([]*event.Event) bool { return len(c.busy) == 2 })
 }
 
 func laneShared(b *bed) {
@@ -271,7 +271,7 @@ func laneShared(b *bed) {
 	one.own(half(0)...)
 	two.own(half(1)...)
 	var want []string
-	var got []*relay.Event
+	var got []*event.Event
 	for round := range 6 {
 		rows := events(fmt.Sprintf("e%d-", round), 60, "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k")
 		b.commit(rows...)
@@ -291,8 +291,8 @@ func laneShared(b *bed) {
 	require.Empty(b, two.fetch())
 }
 
-func byKey(evs []*relay.Event) map[string][]*relay.Event {
-	out := map[string][]*relay.Event{}
+func byKey(evs []*event.Event) map[string][]*event.Event {
+	out := map[string][]*event.Event{}
 	for _, e := range evs {
 		out[*e.Key] = append(out[*e.Key], e)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func limitCases() []storeCase {
@@ -32,14 +32,14 @@ func limitRows(b *bed) {
 		if seen < len(rows) {
 			require.True(b, got.More, "%d of %d rows came", seen, len(rows))
 		}
-		if b.claim == relay.ClaimRows {
-			require.Equal(b, seen, b.countState(relay.StateSending, rows), "no more is claimed than returned")
+		if b.claim == event.ClaimRows {
+			require.Equal(b, seen, b.countState(event.StateSending, rows), "no more is claimed than returned")
 		}
 	}
 	require.Empty(b, c.fetch())
 }
 
-func (b *bed) countState(s relay.State, rows []NewRow) int {
+func (b *bed) countState(s event.State, rows []NewRow) int {
 	n := 0
 	for _, r := range rows {
 		if b.row(r.EventID).State == s {
@@ -105,13 +105,13 @@ func limitOversizeAmongRetries(b *bed) {
 	fail := func() {
 		for _, e := range c.busy {
 			if e.ID[0] == 'r' {
-				c.settle(c.outcome(e.ID, relay.StateFailed))
+				c.settle(c.outcome(e.ID, event.StateFailed))
 				b.due(e.ID)
 			}
 		}
 	}
 	fail()
-	over := event("big", "z")
+	over := newRow("big", "z")
 	over.Payload = big(300_000)
 	b.commit(over)
 	for range 20 {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func ownerCases() []storeCase {
@@ -49,26 +49,26 @@ func ownerCancelled(b *bed) {
 
 func ownerRestart(b *bed) {
 	b.commit(events("e", 8, "a", "b", "c", "d")...)
-	old := b.open(func(o *relay.StoreOptions) { o.ClaimTimeout = time.Second })
+	old := b.open(func(o *event.StoreOptions) { o.ClaimTimeout = time.Second })
 	require.Len(b, old.fetch(), 8)
 	old.sent("e00001", "e00002", "e00006")
-	old.settle(old.outcome("e00003", relay.StateFailed), old.outcome("e00004", relay.StateDead))
+	old.settle(old.outcome("e00003", event.StateFailed), old.outcome("e00004", event.StateDead))
 	require.NoError(b, old.Close())
 	if !b.h.Traits.NoStatus {
 		b.due("e00003")
 	}
 	for _, id := range []string{"e00005", "e00007", "e00008"} {
-		if b.claim == relay.ClaimRows {
+		if b.claim == event.ClaimRows {
 			b.table.Edit(b.T, id, Edit{ClaimAge: ptr(2 * time.Second)})
 		}
 	}
 	b.commit(events("f", 2, "a", "b")...)
-	heir := b.open(func(o *relay.StoreOptions) { o.ClaimTimeout = time.Second })
+	heir := b.open(func(o *event.StoreOptions) { o.ClaimTimeout = time.Second })
 	want := []string{"e00003", "e00005", "e00007", "e00008", "f00001", "f00002"}
 	if b.h.Traits.NoStatus {
 		want = append(want, "e00004") // nothing in the row says that it was dead
 	}
-	got := heir.until("what was left", func([]*relay.Event) bool { return len(heir.busy) >= len(want) })
+	got := heir.until("what was left", func([]*event.Event) bool { return len(heir.busy) >= len(want) })
 	require.ElementsMatch(b, want, ids(got))
 	require.Empty(b, heir.fetch())
 }
@@ -89,10 +89,10 @@ func (b *bed) failures(c *client) {
 	b.Helper()
 	b.commit(events("e", 6, "a", "b", "c", "d", "e", "f")...)
 	require.Len(b, c.fetch(), 6)
-	c.settle(c.outcome("e00002", relay.StateDead), c.outcome("e00004", relay.StateFailed),
-		c.outcome("e00001", relay.StateFailed), c.outcome("e00006", relay.StateDead), c.outcome("e00003", relay.StateSent))
-	if b.claim == relay.ClaimRows { // a claim blocks its key too
-		c.settle(c.outcome("e00005", relay.StateNew))
+	c.settle(c.outcome("e00002", event.StateDead), c.outcome("e00004", event.StateFailed),
+		c.outcome("e00001", event.StateFailed), c.outcome("e00006", event.StateDead), c.outcome("e00003", event.StateSent))
+	if b.claim == event.ClaimRows { // a claim blocks its key too
+		c.settle(c.outcome("e00005", event.StateNew))
 	}
 }
 
@@ -100,7 +100,7 @@ func ownerDoubts(b *bed) {
 	c := b.open()
 	b.failures(c)
 	b.due("e00001")
-	_, _, err := c.Discard(b.ctx, relay.Filter{EventIDs: []string{"e00006"}}, "not needed", false)
+	_, _, err := c.Discard(b.ctx, event.Filter{EventIDs: []string{"e00006"}}, "not needed", false)
 	require.NoError(b, err)
 	if b.h.Traits.NoLastError { // the row itself is gone
 		_, there := b.table.Row(b.T, "e00006")
@@ -112,8 +112,8 @@ func ownerDoubts(b *bed) {
 	require.Len(b, ds, 3)
 	want := []struct {
 		id, key string
-		state   relay.State
-	}{{"e00001", "a", relay.StateFailed}, {"e00002", "b", relay.StateDead}, {"e00004", "d", relay.StateFailed}}
+		state   event.State
+	}{{"e00001", "a", event.StateFailed}, {"e00002", "b", event.StateDead}, {"e00004", "d", event.StateFailed}}
 	for i, w := range want {
 		require.Equal(b, b.row(w.id).ID, ds[i].Row)
 		require.Equal(b, w.key, ds[i].Key)
@@ -128,36 +128,36 @@ func ownerDoubts(b *bed) {
 }
 
 func ownerDoubtsSkip(b *bed) {
-	c := b.open(func(o *relay.StoreOptions) { o.OnDead = relay.OnDeadSkip })
+	c := b.open(func(o *event.StoreOptions) { o.OnDead = event.OnDeadSkip })
 	b.failures(c)
 	ds, err := c.Doubts(b.ctx, 100)
 	require.NoError(b, err)
 	require.Len(b, ds, 2)
 	for _, d := range ds {
-		require.Equal(b, relay.StateFailed, d.State)
+		require.Equal(b, event.StateFailed, d.State)
 	}
 }
 
 func ownerStillBlocking(b *bed) {
 	c := b.open()
 	b.failures(c)
-	row := map[string]relay.RowID{}
-	var all []relay.RowID
+	row := map[string]event.RowID{}
+	var all []event.RowID
 	for _, id := range []string{"e00001", "e00002", "e00003", "e00004", "e00005", "e00006"} {
 		row[id] = b.row(id).ID
 		all = append(all, row[id])
 	}
-	still := func() []relay.RowID {
+	still := func() []event.RowID {
 		got, err := c.StillBlocking(b.ctx, all)
 		require.NoError(b, err)
 		return got
 	}
-	require.ElementsMatch(b, []relay.RowID{row["e00001"], row["e00002"], row["e00004"], row["e00006"]}, still())
-	_, _, err := c.Discard(b.ctx, relay.Filter{EventIDs: []string{"e00006"}}, "x", false)
+	require.ElementsMatch(b, []event.RowID{row["e00001"], row["e00002"], row["e00004"], row["e00006"]}, still())
+	_, _, err := c.Discard(b.ctx, event.Filter{EventIDs: []string{"e00006"}}, "x", false)
 	require.NoError(b, err)
 	b.table.Edit(b.T, "e00002", Edit{Delete: true})
-	b.table.Edit(b.T, "e00004", Edit{State: ptr(relay.StateSent)})
-	require.Equal(b, []relay.RowID{row["e00001"]}, still())
+	b.table.Edit(b.T, "e00004", Edit{State: ptr(event.StateSent)})
+	require.Equal(b, []event.RowID{row["e00001"]}, still())
 	got, err := c.StillBlocking(b.ctx, nil)
 	require.NoError(b, err)
 	require.Empty(b, got)

@@ -6,36 +6,36 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // peerCases hold who may work on a table beside whom.
 func peerCases() []storeCase {
-	named := func(name string) func(*relay.StoreOptions) {
-		return func(o *relay.StoreOptions) { o.Name = name }
+	named := func(name string) func(*event.StoreOptions) {
+		return func(o *event.StoreOptions) { o.Name = name }
 	}
 	noPeers := func(tr Traits) bool { return tr.NoPeers }
 	return []storeCase{
-		{name: "Acquire lets one relay in and a second one wait", only: relay.ClaimSingle, run: func(b *bed) {
+		{name: "Acquire lets one relay in and a second one wait", only: event.ClaimSingle, run: func(b *bed) {
 			peersWait(b, []*client{b.open()}, b.open(second))
 		}},
-		{name: "Acquire lets in any number of relays with claims, of any outbox name", only: relay.ClaimRows, run: func(b *bed) {
+		{name: "Acquire lets in any number of relays with claims, of any outbox name", only: event.ClaimRows, run: func(b *bed) {
 			peersShare(b.open(), b.open(second), b.open(named("another")))
 		}},
-		{name: "Acquire lets in any number of relays of the same lanes", only: relay.ClaimLanes, run: func(b *bed) {
-			peersShare(b.open(), b.openLaneless(second), b.openLaneless(func(o *relay.StoreOptions) { o.Relay = "relay-3" }))
+		{name: "Acquire lets in any number of relays of the same lanes", only: event.ClaimLanes, run: func(b *bed) {
+			peersShare(b.open(), b.openLaneless(second), b.openLaneless(func(o *event.StoreOptions) { o.Relay = "relay-3" }))
 		}},
 		{name: "Acquire waits for the last relay of another claim mode", skip: noPeers, run: peersModes},
-		{name: "Acquire waits for a relay of another outbox name", except: relay.ClaimRows, skip: noPeers, run: func(b *bed) {
+		{name: "Acquire waits for a relay of another outbox name", except: event.ClaimRows, skip: noPeers, run: func(b *bed) {
 			peersWait(b, []*client{b.open()}, b.openLaneless(second, named("another")))
 		}},
-		{name: "Acquire waits for a relay of another number of lanes", only: relay.ClaimLanes, skip: noPeers, run: func(b *bed) {
-			other := b.openLaneless(second, func(o *relay.StoreOptions) { o.Lanes++ })
+		{name: "Acquire waits for a relay of another number of lanes", only: event.ClaimLanes, skip: noPeers, run: func(b *bed) {
+			other := b.openLaneless(second, func(o *event.StoreOptions) { o.Lanes++ })
 			w := peersWait(b, []*client{b.open()}, other)
 			require.Contains(b, w.holder, "with another outbox.name or relay.lanes than this relay's (")
 		}},
 		{name: "Acquire lets in all that wait, one after the other", skip: noPeers, run: peersQueue},
-		{name: "Acquire ends with its context", run: ownerCancelled, only: relay.ClaimSingle},
+		{name: "Acquire ends with its context", run: ownerCancelled, only: event.ClaimSingle},
 	}
 }
 
@@ -125,7 +125,7 @@ func peersShare(relays ...*client) {
 }
 
 // otherModes are the claim modes that the table is tried with beside this one.
-func (b *bed) otherModes() (others []relay.ClaimMode) {
+func (b *bed) otherModes() (others []event.ClaimMode) {
 	for _, m := range b.h.Claims {
 		if m != b.claim {
 			others = append(others, m)
@@ -134,14 +134,14 @@ func (b *bed) otherModes() (others []relay.ClaimMode) {
 	return others
 }
 
-func inMode(name string, mode relay.ClaimMode) func(*relay.StoreOptions) {
-	return func(o *relay.StoreOptions) { o.Relay, o.Claim, o.Lanes = name, mode, suiteLanes }
+func inMode(name string, mode event.ClaimMode) func(*event.StoreOptions) {
+	return func(o *event.StoreOptions) { o.Relay, o.Claim, o.Lanes = name, mode, suiteLanes }
 }
 
 func peersModes(b *bed) {
 	for _, other := range b.otherModes() {
 		holders := []*client{b.open()}
-		if b.claim != relay.ClaimSingle {
+		if b.claim != event.ClaimSingle {
 			holders = append(holders, b.open(second))
 		}
 		newcomer := b.openLaneless(inMode("newcomer", other))
@@ -154,7 +154,7 @@ func peersModes(b *bed) {
 func peersQueue(b *bed) {
 	others := b.otherModes()
 	if len(others) < 2 {
-		others = []relay.ClaimMode{relay.ClaimSingle, relay.ClaimSingle}
+		others = []event.ClaimMode{event.ClaimSingle, event.ClaimSingle}
 	}
 	holder := b.open()
 	holder.acquire()

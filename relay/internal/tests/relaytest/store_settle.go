@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func settleCases() []storeCase {
@@ -33,10 +33,10 @@ func settleSent(b *bed) {
 	b.commit(events("e", 2, "a", "b")...)
 	c := b.open()
 	require.Len(b, c.fetch(), 2)
-	receipt := relay.Receipt{Topic: "orders-v2", Partition: 11, Offset: 1<<40 + 7}
-	c.settle(c.outcome("e00001", relay.StateSent, func(o *relay.Outcome) { o.Receipt = receipt }))
+	receipt := event.Receipt{Topic: "orders-v2", Partition: 11, Offset: 1<<40 + 7}
+	c.settle(c.outcome("e00001", event.StateSent, func(o *event.Outcome) { o.Receipt = receipt }))
 	r := b.row("e00001")
-	require.Equal(b, relay.StateSent, r.State)
+	require.Equal(b, event.StateSent, r.State)
 	require.Zero(b, r.RetryCount)
 	if !b.h.Traits.NoSentAt {
 		require.True(b, r.HasSent)
@@ -46,30 +46,30 @@ func settleSent(b *bed) {
 		require.Equal(b, &receipt, r.Receipt)
 	}
 	other := b.row("e00002")
-	require.NotEqual(b, relay.StateSent, other.State)
+	require.NotEqual(b, event.StateSent, other.State)
 	require.False(b, other.HasSent)
 }
 
 func settleDelete(b *bed) {
 	b.commit(events("e", 3, "a", "b", "c")...)
-	c := b.open(func(o *relay.StoreOptions) { o.Table.AfterSend = "delete" })
+	c := b.open(func(o *event.StoreOptions) { o.Table.AfterSend = "delete" })
 	require.Len(b, c.fetch(), 3)
-	c.settle(c.outcome("e00001", relay.StateSent), c.outcome("e00002", relay.StateFailed))
+	c.settle(c.outcome("e00001", event.StateSent), c.outcome("e00002", event.StateFailed))
 	_, there := b.table.Row(b.T, "e00001")
 	require.False(b, there, "a sent row is deleted")
 	_, there = b.table.Row(b.T, "e00002")
 	require.True(b, there, "a failed row stays")
 	c.sent("e00003")
 	require.Empty(b, c.fetch())
-	b.commit(event("f", "a"))
+	b.commit(newRow("f", "a"))
 	require.Equal(b, []string{"f"}, c.fetch())
 }
 
 func settleFailed(b *bed) {
-	b.commit(event("e1", "K"))
+	b.commit(newRow("e1", "K"))
 	c := b.open()
 	require.Len(b, c.fetch(), 1)
-	c.settle(c.outcome("e1", relay.StateFailed, func(o *relay.Outcome) { o.RetryAfter = 10 * time.Minute }))
+	c.settle(c.outcome("e1", event.StateFailed, func(o *event.Outcome) { o.RetryAfter = 10 * time.Minute }))
 	r := b.row("e1")
 	require.Equal(b, b.failedState(), r.State)
 	require.Equal(b, 1, r.RetryCount)
@@ -84,26 +84,26 @@ func settleFailed(b *bed) {
 	evs := c.fetchEvents(10, 1<<20)
 	require.Equal(b, []string{"e1"}, ids(evs))
 	require.Equal(b, 1, evs[0].RetryCount)
-	c.settle(c.outcome("e1", relay.StateFailed, func(o *relay.Outcome) { o.RetryAfter = 0 }))
+	c.settle(c.outcome("e1", event.StateFailed, func(o *event.Outcome) { o.RetryAfter = 0 }))
 	require.Equal(b, 2, b.row("e1").RetryCount)
 	require.Equal(b, []string{"e1"}, c.fetch(), "a retry after nothing is due at once")
 }
 
 // failedState is how Row shows a failed row.
-func (b *bed) failedState() relay.State {
+func (b *bed) failedState() event.State {
 	if b.h.Traits.FailedIsNew {
-		return relay.StateNew
+		return event.StateNew
 	}
-	return relay.StateFailed
+	return event.StateFailed
 }
 
 func settleDead(b *bed) {
 	b.commit(events("e", 2, "K", "L")...)
 	c := b.open()
 	require.Len(b, c.fetch(), 2)
-	c.settle(c.outcome("e00001", relay.StateDead))
+	c.settle(c.outcome("e00001", event.StateDead))
 	r := b.row("e00001")
-	require.Equal(b, relay.StateDead, r.State)
+	require.Equal(b, event.StateDead, r.State)
 	require.Equal(b, 1, r.RetryCount)
 	if !b.h.Traits.NoLastError {
 		require.Equal(b, "[permanent] TEST: refused for good", r.LastError)
@@ -115,9 +115,9 @@ func settleAttempts(b *bed) {
 	b.commit(events("e", 3, "a", "b", "c")...)
 	c := b.open()
 	require.Len(b, c.fetch(), 3)
-	free := func(o *relay.Outcome) { o.Attempt = false }
-	c.settle(c.outcome("e00001", relay.StateFailed, free), c.outcome("e00002", relay.StateDead, free),
-		c.outcome("e00003", relay.StateFailed))
+	free := func(o *event.Outcome) { o.Attempt = false }
+	c.settle(c.outcome("e00001", event.StateFailed, free), c.outcome("e00002", event.StateDead, free),
+		c.outcome("e00003", event.StateFailed))
 	require.Zero(b, b.row("e00001").RetryCount)
 	require.Zero(b, b.row("e00002").RetryCount)
 	require.Equal(b, 1, b.row("e00003").RetryCount)
@@ -127,12 +127,12 @@ func settleMixed(b *bed) {
 	b.commit(events("e", 4, "a", "b", "c", "d")...)
 	c := b.open()
 	require.Len(b, c.fetch(), 4)
-	c.settle(c.outcome("e00003", relay.StateDead), c.outcome("e00001", relay.StateSent),
-		c.outcome("e00004", relay.StateNew), c.outcome("e00002", relay.StateFailed))
-	require.Equal(b, relay.StateSent, b.row("e00001").State)
+	c.settle(c.outcome("e00003", event.StateDead), c.outcome("e00001", event.StateSent),
+		c.outcome("e00004", event.StateNew), c.outcome("e00002", event.StateFailed))
+	require.Equal(b, event.StateSent, b.row("e00001").State)
 	require.Equal(b, b.failedState(), b.row("e00002").State)
-	require.Equal(b, relay.StateDead, b.row("e00003").State)
-	require.Equal(b, relay.StateNew, b.row("e00004").State)
+	require.Equal(b, event.StateDead, b.row("e00003").State)
+	require.Equal(b, event.StateNew, b.row("e00004").State)
 	require.Zero(b, b.row("e00004").RetryCount, "a row that goes back unsent has no attempt more")
 	require.Equal(b, []string{"e00004"}, c.fetch())
 }
@@ -158,29 +158,29 @@ func settleTwice(b *bed) {
 	b.commit(events("e", 3, "a", "b", "c")...)
 	c := b.open()
 	require.Len(b, c.fetch(), 3)
-	outs := []relay.Outcome{
-		c.outcome("e00001", relay.StateSent), c.outcome("e00002", relay.StateFailed),
-		c.outcome("e00003", relay.StateDead),
+	outs := []event.Outcome{
+		c.outcome("e00001", event.StateSent), c.outcome("e00002", event.StateFailed),
+		c.outcome("e00003", event.StateDead),
 	}
 	for range 2 { // as after an answer that was lost on the way
 		_, err := c.Settle(b.ctx, outs)
 		require.NoError(b, err)
-		require.Equal(b, relay.StateSent, b.row("e00001").State)
+		require.Equal(b, event.StateSent, b.row("e00001").State)
 		require.Equal(b, 1, b.row("e00002").RetryCount)
 		require.Equal(b, 1, b.row("e00003").RetryCount)
 	}
 }
 
 func settleAfterFailure(b *bed) {
-	b.commit(event("e1", "K"))
+	b.commit(newRow("e1", "K"))
 	c := b.open()
 	require.Len(b, c.fetch(), 1)
-	c.settle(c.outcome("e1", relay.StateFailed))
+	c.settle(c.outcome("e1", event.StateFailed))
 	b.due("e1")
 	require.Equal(b, []string{"e1"}, c.fetch())
 	c.sent("e1")
 	r := b.row("e1")
-	require.Equal(b, relay.StateSent, r.State)
+	require.Equal(b, event.StateSent, r.State)
 	require.Equal(b, 1, r.RetryCount, "the attempts that failed stay counted")
 	require.Empty(b, r.LastError)
 	require.Empty(b, c.fetch())
@@ -190,24 +190,24 @@ func settleLost(b *bed) {
 	b.commit(events("e", 4, "a", "b", "c", "d")...)
 	c := b.open()
 	require.Len(b, c.fetch(), 4)
-	b.table.Edit(b.T, "e00001", Edit{State: ptr(relay.StateSent)})
-	b.table.Edit(b.T, "e00002", Edit{State: ptr(relay.StateDead), LastError: b.anyError("discarded: by hand")})
-	outs := []relay.Outcome{
-		c.outcome("e00001", relay.StateFailed), c.outcome("e00002", relay.StateSent),
-		c.outcome("e00003", relay.StateSent), c.outcome("e00004", relay.StateFailed),
+	b.table.Edit(b.T, "e00001", Edit{State: ptr(event.StateSent)})
+	b.table.Edit(b.T, "e00002", Edit{State: ptr(event.StateDead), LastError: b.anyError("discarded: by hand")})
+	outs := []event.Outcome{
+		c.outcome("e00001", event.StateFailed), c.outcome("e00002", event.StateSent),
+		c.outcome("e00003", event.StateSent), c.outcome("e00004", event.StateFailed),
 	}
 	lost, err := c.Settle(b.ctx, outs)
 	require.NoError(b, err)
-	want, dead := []relay.RowID{outs[0].Row, outs[1].Row}, relay.StateDead
-	if b.claim == relay.ClaimLanes && b.h.Traits.NoLastError { // nothing says that the row was given up
-		want, dead = want[:1], relay.StateSent
+	want, dead := []event.RowID{outs[0].Row, outs[1].Row}, event.StateDead
+	if b.claim == event.ClaimLanes && b.h.Traits.NoLastError { // nothing says that the row was given up
+		want, dead = want[:1], event.StateSent
 	}
 	require.ElementsMatch(b, want, lost)
-	require.Equal(b, relay.StateSent, b.row("e00001").State)
+	require.Equal(b, event.StateSent, b.row("e00001").State)
 	require.Zero(b, b.row("e00001").RetryCount)
 	require.Equal(b, dead, b.row("e00002").State)
-	require.Equal(b, dead == relay.StateSent && !b.h.Traits.NoSentAt, b.row("e00002").HasSent)
-	require.Equal(b, relay.StateSent, b.row("e00003").State)
+	require.Equal(b, dead == event.StateSent && !b.h.Traits.NoSentAt, b.row("e00002").HasSent)
+	require.Equal(b, event.StateSent, b.row("e00003").State)
 	require.Equal(b, b.failedState(), b.row("e00004").State)
 }
 
@@ -216,10 +216,10 @@ func settleDeleted(b *bed) {
 	c := b.open()
 	require.Len(b, c.fetch(), 2)
 	b.table.Edit(b.T, "e00001", Edit{Delete: true})
-	outs := []relay.Outcome{c.outcome("e00001", relay.StateFailed), c.outcome("e00002", relay.StateSent)}
+	outs := []event.Outcome{c.outcome("e00001", event.StateFailed), c.outcome("e00002", event.StateSent)}
 	lost, err := c.Settle(b.ctx, outs)
 	require.NoError(b, err)
-	require.Equal(b, []relay.RowID{outs[0].Row}, lost)
+	require.Equal(b, []event.RowID{outs[0].Row}, lost)
 }
 
 func settleLongError(b *bed) {
@@ -228,8 +228,8 @@ func settleLongError(b *bed) {
 	require.Len(b, c.fetch(), 2)
 	long := "begin\x00" + strings.Repeat("ü€", 3000)
 	c.settle(
-		c.outcome("e00001", relay.StateFailed, func(o *relay.Outcome) { o.LastError = long }),
-		c.outcome("e00002", relay.StateDead, func(o *relay.Outcome) { o.LastError = "a\x00b \xff\xfe c" }),
+		c.outcome("e00001", event.StateFailed, func(o *event.Outcome) { o.LastError = long }),
+		c.outcome("e00002", event.StateDead, func(o *event.Outcome) { o.LastError = "a\x00b \xff\xfe c" }),
 	)
 	got := b.row("e00001").LastError
 	require.True(b, strings.HasPrefix(got, "beginü€ü€"), "without the NUL, from the front")

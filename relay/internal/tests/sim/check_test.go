@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // entry is what the table and the ledger say of one event that was committed.
@@ -90,7 +90,7 @@ func (w *world) checkTopics(reader string, ledger map[string]*entry, records []*
 			continue
 		}
 		seen[id] = true
-		if !w.ordered() || !committed && w.probes() || w.onDead == relay.OnDeadSkip && (w.wasDead[id] || w.revived[id]) {
+		if !w.ordered() || !committed && w.probes() || w.onDead == event.OnDeadSkip && (w.wasDead[id] || w.revived[id]) {
 			continue
 		}
 		of := fmt.Sprint(r.Topic, r.Partition, " ", e.AggregateID)
@@ -178,6 +178,6 @@ func (w *world) checkMemory(ps []*process) {
 	}
 }
 
-func holds(s relay.Status) bool {
+func holds(s event.Status) bool {
 	return s.InFlight > 0 || s.FlightBytes > 0 || s.Late > 0 || s.BlockedKeys > 0
 }

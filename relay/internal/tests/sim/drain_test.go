@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/sqlite"
 )
 
@@ -61,7 +61,7 @@ func (w *world) settleDown() {
 			w.fail("P1: %d events are left %s after the last fault", n, limit)
 			return
 		case !free:
-			_, _, err := people.Discard(context.Background(), relay.Filter{States: []relay.State{relay.StateDead}, Limit: 1000}, "given up", false)
+			_, _, err := people.Discard(context.Background(), event.Filter{States: []event.State{event.StateDead}, Limit: 1000}, "given up", false)
 			require.NoError(w.t, err)
 		}
 		time.Sleep(250 * time.Millisecond)
@@ -84,8 +84,8 @@ func (w *world) pending(free bool) (n int) {
 // people1 is the way to the table of those who operate it.
 func (w *world) people1() *sqlite.Store {
 	defaults := config.Default()
-	s, err := sqlite.Open(context.Background(), relay.StoreOptions{URL: "sqlite:" + w.path, Name: outboxName, Relay: "people", Table: defaults.Table(),
-		Claim: relay.ClaimLanes, Lanes: w.lanes, OnDead: w.onDead})
+	s, err := sqlite.Open(context.Background(), event.StoreOptions{URL: "sqlite:" + w.path, Name: outboxName, Relay: "people", Table: defaults.Table(),
+		Claim: event.ClaimLanes, Lanes: w.lanes, OnDead: w.onDead})
 	require.NoError(w.t, err)
 	return s
 }
@@ -104,10 +104,10 @@ func (w *world) act() {
 			return
 		}
 		time.Sleep(wait)
-		dead, err := people.List(context.Background(), relay.Filter{States: []relay.State{relay.StateDead}, Limit: 100})
+		dead, err := people.List(context.Background(), event.Filter{States: []event.State{event.StateDead}, Limit: 100})
 		require.NoError(w.t, err)
 		for _, row := range dead {
-			one := relay.Filter{EventIDs: []string{row.ID}, States: []relay.State{relay.StateDead}}
+			one := event.Filter{EventIDs: []string{row.ID}, States: []event.State{event.StateDead}}
 			switch d.IntN(4) {
 			case 0:
 				w.mu.Lock()

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
 )
 
@@ -70,7 +70,7 @@ func (w *world) checkAcrossPartitions(ledger map[string]*entry, committed []*kgo
 	}
 	byKey := map[string][]*kgo.Record{}
 	for _, r := range committed {
-		if id := eventID(r); ledger[id] != nil && !(w.onDead == relay.OnDeadSkip && (w.wasDead[id] || w.revived[id])) {
+		if id := eventID(r); ledger[id] != nil && !(w.onDead == event.OnDeadSkip && (w.wasDead[id] || w.revived[id])) {
 			byKey[string(r.Key)] = append(byKey[string(r.Key)], r)
 		}
 	}

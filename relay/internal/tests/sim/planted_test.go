@@ -30,11 +30,11 @@ type planted struct {
 type change struct{ File, Old, New string }
 
 var plantedBugs = []planted{
-	{"mark before ack", []change{{"internal/engine/send.go", "s.sink.Write(ctx, b.recs, b.report)", `recs := append([]Record(nil), b.recs...)
+	{"mark before ack", []change{{"internal/engine/send.go", "s.sink.Write(ctx, b.recs, b.report)", `recs := append([]event.Record(nil), b.recs...)
 		for i := range recs {
-			b.report(i, Result{Receipt: Receipt{Topic: recs[i].Topic}})
+			b.report(i, event.Result{Receipt: event.Receipt{Topic: recs[i].Topic}})
 		}
-		s.sink.Write(ctx, recs, func(int, Result) {})`}}},
+		s.sink.Write(ctx, recs, func(int, event.Result) {})`}}},
 	{"no ORDER BY in the store", []change{{"internal/source/table/scan/batch.go", "return cmp.Compare(a.number, b.number)", "return cmp.Compare(a.number*7919%13<<32+a.number, b.number*7919%13<<32+b.number)"}}},
 	{"retry of only the failed record of a key", []change{
 		{"internal/engine/gate/send.go", "return len(k.blockers) > 0 && k.blockers[0].row == e.Row && k.blockers[0].reason != awaitingAck", "return true"},
@@ -65,9 +65,9 @@ var plantedBugs = []planted{
 	{"gates stay open when a lane is taken", []change{{"internal/engine/lanes_takeover.go", "\tw.gate.AddBarriers(blockingRows(ds))", "\t_ = ds"},
 		{"internal/engine/read_poller.go", "\tp.gate.AddBarriers(blockingRows(got.Doubts))", "\t_ = got.Doubts"}}},
 	{"attempts counted during an outage", []change{
-		{"internal/engine/send_outcome.go", "outage := f.Class == ClassUnavailable || f.Class == ClassRelay", "outage := false"},
-		{"internal/engine/send_outcome.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}}},
-	{"hash in Go unlike SQL", []change{{"internal/source/sqlite/functions.go", "relay.LaneOf(key, int32(n))), nil", "relay.LaneOf(key+\" \", int32(n))), nil"}}},
+		{"internal/engine/send_outcome.go", "outage := f.Class == event.ClassUnavailable || f.Class == event.ClassRelay", "outage := false"},
+		{"internal/engine/send_outcome.go", "if f.Class != event.ClassRetriable && f.Class != event.ClassPermanent {", "if f.Class == event.ClassHeld {"}}},
+	{"hash in Go unlike SQL", []change{{"internal/source/sqlite/functions.go", "event.LaneOf(key, int32(n))), nil", "event.LaneOf(key+\" \", int32(n))), nil"}}},
 	{"transactional ids of the next run are the same", []change{{"internal/kafka/control/topic.go", "hex.EncodeToString(random[:])", "hex.EncodeToString(random[:0]) + \"0\""}}},
 	{"progress superseded before its marks", []change{{"internal/kafka/txn/progress.go", "\tif inline != 0 {\n\t\tp.free <- s // Its next transaction replaces no record.\n\t}\n", "\tp.free <- s\n"},
 		{"internal/kafka/txn/progress.go", "\t\t}\n\t\tp.free <- s\n\t}\n}", "\t\t}\n\t}\n}"}}},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka"
 	"github.com/postrider/postrider/relay/internal/source/sqlite"
 )
@@ -23,7 +24,7 @@ type process struct {
 	name  string
 	link  *link
 	store *store
-	relay *relay.Relay
+	relay *engine.Relay
 	stop  context.CancelFunc
 	done  chan struct{}
 	err   error // of Run; to be read after done
@@ -41,16 +42,16 @@ func (w *world) open(slot, life int) *process {
 	p.stop = cancel
 	inner := w.openStore(ctx, relayName)
 	p.store = newStore(p, inner)
-	o := relay.Options{
-		Name: relayName, Store: p.store, Claim: relay.ClaimLanes, LaneCount: w.lanes, OnDead: w.onDead,
-		Retry: relay.Backoff{Initial: time.Second, Max: 4 * time.Second, MaxAttempts: w.attempts},
+	o := engine.Options{
+		Name: relayName, Store: p.store, Claim: event.ClaimLanes, LaneCount: w.lanes, OnDead: w.onDead,
+		Retry: event.Backoff{Initial: time.Second, Max: 4 * time.Second, MaxAttempts: w.attempts},
 		Batch: w.batch, DrainTimeout: w.drain, Hooks: hooks{p}, Logger: w.log.logger(p.name),
 	}
 	if w.deadTopic {
 		o.DeadLetterTopic = deadTopic
 	}
 	p.connect(ctx, inner, &o)
-	p.relay = relay.New(o)
+	p.relay = engine.New(o)
 	w.log.add(p.name, "starts")
 	go func() {
 		defer close(p.done)
@@ -65,8 +66,8 @@ func (w *world) open(slot, life int) *process {
 func (w *world) openStore(ctx context.Context, relayName string) *sqlite.Store {
 	defaults := config.Default()
 	for tries := 1; ; tries++ {
-		store, err := sqlite.Open(ctx, relay.StoreOptions{
-			URL: "sqlite:" + w.path, Name: outboxName, Relay: relayName, Table: defaults.Table(), Claim: relay.ClaimLanes, Lanes: w.lanes, OnDead: w.onDead,
+		store, err := sqlite.Open(ctx, event.StoreOptions{
+			URL: "sqlite:" + w.path, Name: outboxName, Relay: relayName, Table: defaults.Table(), Claim: event.ClaimLanes, Lanes: w.lanes, OnDead: w.onDead,
 		})
 		if err == nil {
 			return store
@@ -77,7 +78,7 @@ func (w *world) openStore(ctx context.Context, relayName string) *sqlite.Store {
 }
 
 // connect gives the relay its way to Kafka.
-func (p *process) connect(ctx context.Context, inner *sqlite.Store, o *relay.Options) {
+func (p *process) connect(ctx context.Context, inner *sqlite.Store, o *engine.Options) {
 	w := p.w
 	seeds := make([]string, w.brokers)
 	for i := range seeds {
@@ -101,7 +102,7 @@ func (p *process) connect(ctx context.Context, inner *sqlite.Store, o *relay.Opt
 	o.Lanes = group
 	o.SpreadFrom = w.spreadFrom
 	for i := range w.flows {
-		var flow relay.Sink
+		var flow event.Sink
 		if w.atLeastOnce {
 			flow, err = kafka.NewSink(cfg, ko)
 		} else {
@@ -194,15 +195,15 @@ func (w *world) slot(slot int) *process {
 // hooks listens to a relay.
 type hooks struct{ p *process }
 
-func (hooks) Sent(*relay.Event, relay.Receipt, time.Duration, time.Duration) {}
+func (hooks) Sent(*event.Event, event.Receipt, time.Duration, time.Duration) {}
 func (hooks) Lost(int)                                                       {}
 func (hooks) Fenced(int)                                                     {}
 func (hooks) Reclaimed(int)                                                  {}
 func (hooks) LanesOwned(int)                                                 {}
 
-func (h hooks) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
+func (h hooks) Failed(e *event.Event, f *event.Failure, next event.State) {
 	h.p.w.log.add(h.p.name, "failed", e.ID, f.Class, f.Code, next)
-	if next == relay.StateDead {
+	if next == event.StateDead {
 		h.p.w.mu.Lock()
 		defer h.p.w.mu.Unlock()
 		h.p.w.wasDead[e.ID] = true

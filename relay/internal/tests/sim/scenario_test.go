@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // scenario is what a seed stands for: the shape of the table, the load and the relays, and which faults there are.
@@ -28,7 +28,7 @@ type scenario struct {
 	consumer      bool // group.protocol
 	static        bool // relays have a group.instance.id
 	relays, flows int
-	spreadFrom    int // relay.Options
+	spreadFrom    int // engine.Options
 	lanes         int32
 	brokers       int
 	topics        int
@@ -112,14 +112,14 @@ func drawScenario(seed uint64) scenario {
 	s := scenario{
 		seed: seed, relays: d.pick(2, 2, 3, 4), flows: 1 + r.IntN(2), lanes: int32(d.pick(4, 5, 8, 16)), brokers: d.pick(1, 2, 3),
 		topics: 1 + r.IntN(3), partitions: int32(d.pick(1, 2, 4)), batch: d.pick(1, 3, 10, 100),
-		session: 6 * time.Second, drain: time.Duration(d.pick(1, 5)) * time.Second, attempts: 3, onDead: relay.OnDeadHold,
+		session: 6 * time.Second, drain: time.Duration(d.pick(1, 5)) * time.Second, attempts: 3, onDead: event.OnDeadHold,
 		keys: d.pick(1, 3, 8, 20), writers: d.pick(1, 3), events: d.pick(30, 80, 150),
 		span: time.Duration(d.pick(8, 15, 25)) * time.Second, latency: time.Duration(d.pick(0, 1, 5, 30)) * time.Millisecond,
 	}
 	s.smallNotes = d.sometimes(0.5)
 	s.deadTopic = d.sometimes(0.2)
 	if d.sometimes(0.25) {
-		s.onDead = relay.OnDeadSkip
+		s.onDead = event.OnDeadSkip
 	}
 	if d.sometimes(0.3) {
 		s.slowTx = 0.2

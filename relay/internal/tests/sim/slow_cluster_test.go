@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // eachDelivery runs oneRelay with both kinds of delivery.
@@ -34,7 +34,7 @@ func eachDelivery(t *testing.T, s scenario, f func(t *testing.T, w *world)) {
 
 // oneRelay runs f with one relay in the default configuration, then checks the promises.
 func oneRelay(t *testing.T, s scenario, f func(t *testing.T, w *world)) {
-	s.flows, s.lanes, s.partitions, s.batch, s.attempts, s.onDead = 2, 16, 6, 3000, 3, relay.OnDeadHold
+	s.flows, s.lanes, s.partitions, s.batch, s.attempts, s.onDead = 2, 16, 6, 3000, 3, event.OnDeadHold
 	s.session, s.drain, s.span, s.brokers = 10*time.Second, 30*time.Second, time.Hour, max(s.brokers, 1)
 	s.properties = append(slices.Clone(s.properties), [2]string{"request.timeout.ms", "20000"})
 	year := <-years

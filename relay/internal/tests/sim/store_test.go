@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/sqlite"
 )
 
@@ -114,33 +114,33 @@ func (s *store) pass(ctx context.Context, wait time.Duration) error {
 	return nil
 }
 
-func (s *store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
-	return call(ctx, s, "Doubts", func(ctx context.Context) ([]relay.Doubt, error) { return s.Store.Doubts(ctx, limit) }, nil)
+func (s *store) Doubts(ctx context.Context, limit int) ([]event.Doubt, error) {
+	return call(ctx, s, "Doubts", func(ctx context.Context) ([]event.Doubt, error) { return s.Store.Doubts(ctx, limit) }, nil)
 }
 
-func (s *store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.RowID, error) {
-	return call(ctx, s, "StillBlocking", func(ctx context.Context) ([]relay.RowID, error) { return s.Store.StillBlocking(ctx, rows) }, nil)
+func (s *store) StillBlocking(ctx context.Context, rows []event.RowID) ([]event.RowID, error) {
+	return call(ctx, s, "StillBlocking", func(ctx context.Context) ([]event.RowID, error) { return s.Store.StillBlocking(ctx, rows) }, nil)
 }
 
-func (s *store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (s *store) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	s.spin.poll()
-	return call(ctx, s, "Fetch", func(ctx context.Context) (relay.Fetched, error) { return s.Store.Fetch(ctx, f) }, nil)
+	return call(ctx, s, "Fetch", func(ctx context.Context) (event.Fetched, error) { return s.Store.Fetch(ctx, f) }, nil)
 }
 
-func (s *store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+func (s *store) Settle(ctx context.Context, outs []event.Outcome) ([]event.RowID, error) {
 	s.p.w.standStill(s.p, outs)
 	if s.p.w.rejectsMark(outs) {
 		return nil, errConstraint
 	}
-	return call(ctx, s, "Settle", func(ctx context.Context) ([]relay.RowID, error) { return s.Store.Settle(ctx, outs) },
+	return call(ctx, s, "Settle", func(ctx context.Context) ([]event.RowID, error) { return s.Store.Settle(ctx, outs) },
 		func(ctx context.Context) { _, _ = s.Store.Settle(ctx, outs[:len(outs)/2]) })
 }
 
-func (s *store) Own(ctx context.Context, lanes []relay.OwnLane) error {
+func (s *store) Own(ctx context.Context, lanes []event.OwnLane) error {
 	_, err := call(ctx, s, "Own", func(ctx context.Context) (struct{}, error) { return struct{}{}, s.Store.Own(ctx, lanes) }, nil)
 	return err
 }
 
-func (s *store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.UnsettledRow, error) {
-	return call(ctx, s, "Unsettled", func(ctx context.Context) ([]relay.UnsettledRow, error) { return s.Store.Unsettled(ctx, rows) }, nil)
+func (s *store) Unsettled(ctx context.Context, rows []event.RowID) ([]event.UnsettledRow, error) {
+	return call(ctx, s, "Unsettled", func(ctx context.Context) ([]event.UnsettledRow, error) { return s.Store.Unsettled(ctx, rows) }, nil)
 }

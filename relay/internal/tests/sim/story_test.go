@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // story is a course of things that needs several faults at one time and in one order. Faults that are drawn one by one
@@ -108,8 +108,8 @@ func (w *world) storyMishap(m *mishap, d dice, op string) {
 }
 
 // standStill lets a relay that is about to write a verdict stand still until others have its lanes.
-func (w *world) standStill(p *process, outs []relay.Outcome) {
-	failed := slices.ContainsFunc(outs, func(o relay.Outcome) bool { return o.State == relay.StateFailed })
+func (w *world) standStill(p *process, outs []event.Outcome) {
+	failed := slices.ContainsFunc(outs, func(o event.Outcome) bool { return o.State == event.StateFailed })
 	if w.story != lateVerdict || !failed || p.slot > 0 || w.isOver() {
 		return
 	}

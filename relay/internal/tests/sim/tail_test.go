@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc/tail"
 )
 
@@ -29,7 +29,7 @@ func (w *world) logCommit(service, i int) {
 }
 
 // startTailing drives the relay from streams that fail at random, and of which some announce nothing.
-func (p *process) startTailing(ctx context.Context, table relay.Admin) (stop func()) {
+func (p *process) startTailing(ctx context.Context, table event.Admin) (stop func()) {
 	w := p.w
 	if !w.tails() || p.slot == 1 {
 		return func() {}

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -128,32 +128,32 @@ func TestTiming_WriteToASlowPartitionHasAnEnd(t *testing.T) {
 			return nil, nil, false
 		})
 		s := k.sink(kafka.Options{Patience: patience}, "max.request.size", "1024")
-		recs := slices.Repeat([]relay.Record{kafkatest.Record("t", "k", strings.Repeat("x", 600))}, 30) // Each takes a round.
+		recs := slices.Repeat([]event.Record{kafkatest.Record("t", "k", strings.Repeat("x", 600))}, 30) // Each takes a round.
 		began := time.Now()
 		w := kafkatest.Begin(t.Context(), s, recs...)
 		require.Equal(t, 5*patience, time.Since(began))
 		require.Less(t, w.Reported(), len(recs))
 		w.Await(t, len(recs))
 		for i := range recs {
-			require.Equal(t, relay.Receipt{Topic: "t", Offset: int64(i)}, w.Result(i).Receipt, "the rest is reported later, and is written once")
+			require.Equal(t, event.Receipt{Topic: "t", Offset: int64(i)}, w.Result(i).Receipt, "the rest is reported later, and is written once")
 		}
 	})
 }
 
 func TestTiming_OnlyTheFirstWriteWaitsForAStalledPartition(t *testing.T) {
 	const patience = 2 * time.Second
-	write := func(t *testing.T, s relay.Sink) (*kafkatest.Write, time.Duration) {
+	write := func(t *testing.T, s event.Sink) (*kafkatest.Write, time.Duration) {
 		began := time.Now()
 		w := kafkatest.Begin(t.Context(), s, kafkatest.Row("t", "k", "v", 0), kafkatest.Row("other", "k", "v", 1))
 		require.NotZero(t, w.Result(1).Receipt, "the other topic is acknowledged")
 		return w, time.Since(began)
 	}
-	check := func(t *testing.T, k *timed, s relay.Sink) {
+	check := func(t *testing.T, k *timed, s event.Sink) {
 		resume := kafkatest.Stall(k.Cluster, "t")
 		_, took := write(t, s)
 		require.Less(t, took, 3*patience)
 		w, took := write(t, s)
-		require.Equal(t, relay.CodePartitionBusy, w.Result(0).Failure.Code)
+		require.Equal(t, event.CodePartitionBusy, w.Result(0).Failure.Code)
 		require.Less(t, took, patience/10)
 
 		resume()

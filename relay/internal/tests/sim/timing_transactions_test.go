@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka"
 	"github.com/postrider/postrider/relay/internal/kafka/txn"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
@@ -87,14 +87,14 @@ func counter(n int) (values []string) {
 
 func TestUnresponsive_PartitionIsLeftOutUntilItAnswers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, k *timed) {
-		stalled := func(value string) relay.Record { return kafkatest.Row("t", "a", value, 0) }
-		other := func(value string) relay.Record { return kafkatest.Row("other", "a", value, 1) }
+		stalled := func(value string) event.Record { return kafkatest.Row("t", "a", value, 0) }
+		other := func(value string) event.Record { return kafkatest.Row("other", "a", value, 1) }
 		s := k.transactions("shop", kafka.Options{Patience: 2 * time.Second})
 		kafkatest.Deliver(t, s, stalled("0"), other("0"))
 		resume := kafkatest.Stall(k.Cluster, "t")
 		results := kafkatest.SendNow(t, s, stalled("1"), other("1"), stalled("2"), other("2"))
 		for i := 0; i < len(results); i += 2 {
-			require.Equal(t, relay.ClassUnavailable, results[i].Failure.Class)
+			require.Equal(t, event.ClassUnavailable, results[i].Failure.Class)
 			require.Regexp(t, `topic t: partition 0 did not respond within [\d.]+s`, results[i].Failure.Text)
 			require.Nil(t, results[i+1].Failure)
 		}
@@ -103,7 +103,7 @@ func TestUnresponsive_PartitionIsLeftOutUntilItAnswers(t *testing.T) {
 		require.True(t, s.Health().Stalled())
 
 		results = kafkatest.SendNow(t, s, stalled("1"), other("3"))
-		require.Equal(t, relay.CodePartitionBusy, results[0].Failure.Code, "it is not waited for again")
+		require.Equal(t, event.CodePartitionBusy, results[0].Failure.Code, "it is not waited for again")
 		require.Nil(t, results[1].Failure)
 		kafkatest.Mark(results)
 
@@ -118,7 +118,7 @@ func TestUnresponsive_PartitionIsLeftOutUntilItAnswers(t *testing.T) {
 
 func TestUnresponsive_TopicDoesNotStopOtherTopics(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, k *timed) {
-		writes, sinks := tier.Pick(3, 20), map[string]relay.Sink{}
+		writes, sinks := tier.Pick(3, 20), map[string]event.Sink{}
 		for _, name := range []string{"a", "b"} {
 			sinks[name] = k.transactions(name, kafka.Options{Patience: 3 * time.Second})
 			kafkatest.Deliver(t, sinks[name], kafkatest.Row("t", name, "0", 0), kafkatest.Row("other", name, "0", 1))
@@ -127,7 +127,7 @@ func TestUnresponsive_TopicDoesNotStopOtherTopics(t *testing.T) {
 		for name, s := range sinks {
 			for n := range writes {
 				results := kafkatest.SendNow(t, s, kafkatest.Row("t", name, "1", 0), kafkatest.Row("other", name, fmt.Sprint(n+1), 1))
-				require.Equal(t, relay.ClassUnavailable, results[0].Failure.Class)
+				require.Equal(t, event.ClassUnavailable, results[0].Failure.Class)
 				require.Nil(t, results[1].Failure)
 				kafkatest.Mark(results)
 			}
@@ -152,7 +152,7 @@ func TestUnresponsive_SlowBrokerGetsMoreTime(t *testing.T) {
 				results := kafkatest.SendNow(t, s, kafkatest.Row("t", "a", value, 0))
 				kafkatest.Mark(results)
 				f := results[0].Failure
-				require.True(t, f == nil || f.Class == relay.ClassUnavailable, "%v", f)
+				require.True(t, f == nil || f.Class == event.ClassUnavailable, "%v", f)
 				return f == nil
 			})
 		}
@@ -168,7 +168,7 @@ func TestRejections_DoNotHoldUpOtherTopics(t *testing.T) {
 		k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "t", Err: kerr.InvalidRecord, Count: -1})
 		ends := k.delay(kmsg.EndTxn, 50*time.Millisecond)
 		const bad = 64
-		recs := []relay.Record{kafkatest.Row("other", "a", "1", 1)}
+		recs := []event.Record{kafkatest.Row("other", "a", "1", 1)}
 		for i := range bad {
 			recs = append(recs, kafkatest.Row("t", fmt.Sprint("k", i%(bad/2)), "x", 0))
 		}
@@ -178,13 +178,13 @@ func TestRejections_DoNotHoldUpOtherTopics(t *testing.T) {
 				require.Nil(t, results[0].Failure)
 				require.Less(t, ends.Load(), int32(bad/2), "transactions")
 			}
-			var again []relay.Record
+			var again []event.Record
 			keys := map[string]bool{}
 			for i, r := range results {
 				if r.Failure == nil {
 					continue
 				}
-				if key := string(recs[i].Key); r.Failure.Class != relay.ClassPermanent {
+				if key := string(recs[i].Key); r.Failure.Class != event.ClassPermanent {
 					keys[key] = true
 					again = append(again, recs[i])
 				} else {
@@ -229,9 +229,9 @@ func TestClose_FinishesAnAbortThatAnOutageDelayed(t *testing.T) {
 			return &stuckConn{Conn: c, drop: drop}, nil
 		}
 		s := k.transactions("shop", kafka.Options{Dial: dial, Patience: time.Second}, "transaction.timeout.ms", "600000")
-		var unmarked []relay.Result
+		var unmarked []event.Result
 		for n := range txn.Slots { // Every slot then has a client, so the next write gets as far as its offsets.
-			kafkatest.SendUntilAcked(t, s, []relay.Record{kafkatest.Row("t", "k", fmt.Sprint(n), 0)}, func(sent []relay.Result) {
+			kafkatest.SendUntilAcked(t, s, []event.Record{kafkatest.Row("t", "k", fmt.Sprint(n), 0)}, func(sent []event.Result) {
 				unmarked = append(unmarked, sent...)
 			})
 		}

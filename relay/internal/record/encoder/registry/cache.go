@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const (
@@ -45,9 +45,9 @@ func (c *cache[K, V]) put(key K, value V) {
 // lookup is the result of asking the registry. It is not modified once it is cached.
 type lookup struct {
 	at      time.Time
-	failure *relay.Failure
+	failure *event.Failure
 	// stale says why the registry may have versions that are not listed here. No event is rejected meanwhile.
-	stale *relay.Failure
+	stale *event.Failure
 
 	versions   []*schema                 // newest first
 	candidates *cache[string, []*schema] // by event type
@@ -87,7 +87,7 @@ func cached[K comparable](r *Registry, c *cache[K, *lookup], key K, maxAge time.
 		l = ask(ctx)
 		l.at = time.Now()
 	}
-	if failure := l.failure; failure != nil && failure.Class == relay.ClassUnavailable {
+	if failure := l.failure; failure != nil && failure.Class == event.ClassUnavailable {
 		if failure.Code == codeUnavailable { // A denial may concern one subject only.
 			r.outage = l
 		}

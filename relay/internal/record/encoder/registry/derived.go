@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/avro"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record/encoder/connect"
 )
 
@@ -22,7 +22,7 @@ type derivedKey struct {
 
 // EncodeDerived frames a key or value under the Avro schema that Connect's converters derive from it. Those converters
 // differ in detail, so it prefers a registered version of the same shape to registering its own.
-func (r *Registry) EncodeDerived(to Target, d connect.Datum, sizeHint int) ([]byte, *relay.Failure) {
+func (r *Registry) EncodeDerived(to Target, d connect.Datum, sizeHint int) ([]byte, *event.Failure) {
 	text := d.AvroSchema()
 	key := derivedKey{subject: to.Subject, schema: sha256.Sum256(text)}
 	// A shape's schema is cached for good, but the subject can gain a rule at any time.
@@ -50,7 +50,7 @@ func (r *Registry) EncodeDerived(to Target, d connect.Datum, sizeHint int) ([]by
 func (r *Registry) askDerived(ctx context.Context, key derivedKey, text string) *lookup {
 	derived, err := avro.Parse(text)
 	if err != nil {
-		return &lookup{failure: &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_INVALID", Text: fmt.Sprintf("has no valid Avro schema: %.300s", err),
+		return &lookup{failure: &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_INVALID", Text: fmt.Sprintf("has no valid Avro schema: %.300s", err),
 			Hint: "Avro names hold only letters, digits and underscores; fix the row, then run postrider events retry EVENT_ID"}}
 	}
 	subject := r.askSubject(ctx, key.subject)
@@ -88,7 +88,7 @@ func (r *Registry) askDerived(ctx context.Context, key derivedKey, text string) 
 }
 
 // registerDerived reads the subject back, because a registry can attach its default rules to a new version.
-func (r *Registry) registerDerived(ctx context.Context, subject, text string) (int, *relay.Failure) {
+func (r *Registry) registerDerived(ctx context.Context, subject, text string) (int, *event.Failure) {
 	id, err := r.client.RegisterSchema(ctx, subject, sr.Schema{Schema: text}, -1, -1)
 	if err != nil {
 		return 0, r.failed(subject, err)

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/postrider/postrider/payload/catalog"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record/encoder/avrojson"
 	"github.com/postrider/postrider/relay/internal/text/jsontext"
 )
@@ -30,7 +30,7 @@ type subjectType struct{ subject, eventType string }
 
 // Encode frames a JSON document. A value takes the newest version of its subject that it fits, and a key the version
 // that its topic's keys have.
-func (r *Registry) Encode(to Target, document []byte) ([]byte, *relay.Failure) {
+func (r *Registry) Encode(to Target, document []byte) ([]byte, *event.Failure) {
 	maxAge := refreshAfter
 	// A new event type may have come with a new version, and yet fit a cached one as another type.
 	if seen := (subjectType{to.Subject, to.EventType}); !r.eventTypes.get(seen) {
@@ -68,13 +68,13 @@ func (r *Registry) Encode(to Target, document []byte) ([]byte, *relay.Failure) {
 	if to.KeyOf != "" {
 		remedy = "fix the row, or choose another version with record.key.version, which moves keys to other partitions"
 	}
-	return nil, &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_INVALID",
+	return nil, &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_INVALID",
 		Text: fmt.Sprintf("does not fit schema %d of subject %.200q: %v", tried[0].ID, to.Subject, rejection),
 		Hint: remedy + ", then run postrider events retry EVENT_ID"}
 }
 
 // Check says what would stop every event of a target. With derived, the relay makes the schemas.
-func (r *Registry) Check(to Target, derived bool) (failure *relay.Failure) {
+func (r *Registry) Check(to Target, derived bool) (failure *event.Failure) {
 	subject := r.subject(to.Subject, refreshAfter)
 	switch {
 	case !derived:
@@ -88,7 +88,7 @@ func (r *Registry) Check(to Target, derived bool) (failure *relay.Failure) {
 }
 
 // candidates returns the versions to try, in order. The first one compiles.
-func (r *Registry) candidates(to Target, subject *lookup) ([]*schema, *relay.Failure) {
+func (r *Registry) candidates(to Target, subject *lookup) ([]*schema, *event.Failure) {
 	if subject.failure != nil {
 		return nil, subject.failure
 	}

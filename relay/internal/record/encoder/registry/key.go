@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // ErrUnreadable reports a topic whose records the relay may not read.
@@ -20,13 +20,13 @@ type keyTopic struct{ subject, topic string }
 type keyChoice struct {
 	schema   *schema
 	latestID int
-	failure  *relay.Failure
+	failure  *event.Failure
 	at       time.Time
 }
 
 // keySchema returns the version for a topic's keys. Its id is part of each key's bytes, so a change would move keys
 // to other partitions. The topic itself remembers the version, for every relay and across restarts.
-func (r *Registry) keySchema(to Target, subject *lookup) (*schema, *relay.Failure) {
+func (r *Registry) keySchema(to Target, subject *lookup) (*schema, *event.Failure) {
 	if r.keyVersion > 0 {
 		i := slices.IndexFunc(subject.versions, func(s *schema) bool { return s.Version == r.keyVersion })
 		if i < 0 {
@@ -47,7 +47,7 @@ func (r *Registry) keySchema(to Target, subject *lookup) (*schema, *relay.Failur
 	return c.schema, r.checkRules(to.Subject, c.schema)
 }
 
-func (r *Registry) chooseKeySchema(to Target, subject *lookup, previous *schema) (*schema, *relay.Failure) {
+func (r *Registry) chooseKeySchema(to Target, subject *lookup, previous *schema) (*schema, *event.Failure) {
 	latest := subject.versions[0]
 	switch {
 	case subject.stale != nil && latest.Version > 1: // The topic's version may be among those that are missing.
@@ -65,7 +65,7 @@ func (r *Registry) chooseKeySchema(to Target, subject *lookup, previous *schema)
 	case err == nil:
 		return subject.versions[max(0, versionOf(key))], nil
 	case previous == nil && !r.o.DryRun && !errors.Is(err, ErrUnreadable):
-		return nil, &relay.Failure{Class: relay.ClassUnavailable, Code: "KEY_SCHEMA_UNKNOWN",
+		return nil, &event.Failure{Class: event.ClassUnavailable, Code: "KEY_SCHEMA_UNKNOWN",
 			Text: fmt.Sprintf("cannot find which version of subject %.200q the topic's keys have: %.300s", to.Subject, err),
 			Hint: "publishing resumes when Kafka answers; or set record.key.version"}
 	}

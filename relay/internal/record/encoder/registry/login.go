@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/kafkaauth"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/text/reload"
@@ -96,11 +96,11 @@ func (l *login) sharedTLS() (*tls.Config, error) { return settings.RegistryTLS(l
 
 func (l *login) tlsConfig() (*tls.Config, error) {
 	unusable := func(key string, err error) error {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "schema_registry." + key, Reason: err.Error(), Fix: "name a readable PEM file"}
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "schema_registry." + key, Reason: err.Error(), Fix: "name a readable PEM file"}
 	}
 	t, err := l.sharedTLS()
 	if problem, ok := errors.AsType[settings.Problem](err); ok {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka." + problem.Property, Reason: problem.Reason, Fix: problem.Fix}
+		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "kafka." + problem.Property, Reason: problem.Reason, Fix: problem.Fix}
 	} else if err != nil {
 		return nil, err
 	}

@@ -10,13 +10,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record/encoder/avrojson"
 	"github.com/postrider/postrider/relay/internal/text/jsontext"
 )
 
 // Compare reads a value under the schema whose id it carries, and says how it differs from a JSON document. The
-// error is a *relay.Failure only if the registry is unavailable.
+// error is a *event.Failure only if the registry is unavailable.
 func (r *Registry) Compare(to Target, value, document []byte) error {
 	s, err := r.schemaOf(to, value)
 	if err != nil {
@@ -48,10 +48,10 @@ func (r *Registry) Compare(to Target, value, document []byte) error {
 
 // Content returns the same bytes for keys or values that decode to the same data, whichever schemas they carry. It
 // returns anything that it cannot decode as it is.
-func (r *Registry) Content(to Target, value []byte) ([]byte, *relay.Failure) {
+func (r *Registry) Content(to Target, value []byte) ([]byte, *event.Failure) {
 	s, err := r.schemaOf(to, value)
 	if err != nil {
-		failure, _ := errors.AsType[*relay.Failure](err)
+		failure, _ := errors.AsType[*event.Failure](err)
 		return value, failure
 	}
 	if to.Kind == sr.TypeJSON {

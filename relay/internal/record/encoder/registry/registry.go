@@ -15,7 +15,7 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/kafkaauth"
 	"github.com/postrider/postrider/relay/internal/text/reload"
 )
@@ -103,8 +103,8 @@ func notFound(err error) bool {
 }
 
 // failed classifies the error of a request. Only an answer about the subject or the schema is an event's fault.
-func (r *Registry) failed(subject string, err error) *relay.Failure {
-	f := &relay.Failure{Class: relay.ClassUnavailable, Code: codeUnavailable, Text: fmt.Sprintf("schema registry: %.300s", err),
+func (r *Registry) failed(subject string, err error) *event.Failure {
+	f := &event.Failure{Class: event.ClassUnavailable, Code: codeUnavailable, Text: fmt.Sprintf("schema registry: %.300s", err),
 		Hint: "publishing resumes when the registry answers; check schema_registry.url"}
 	e, answered := errors.AsType[*sr.ResponseError](err)
 	if _, noToken := errors.AsType[*kafkaauth.Error](err); noToken {
@@ -126,7 +126,7 @@ func (r *Registry) failed(subject string, err error) *relay.Failure {
 	case notFound(err):
 		return r.missing(subject, "is not registered")
 	case e.StatusCode == http.StatusConflict || e.StatusCode == http.StatusUnprocessableEntity:
-		f.Class, f.Code = relay.ClassPermanent, "SCHEMA_REJECTED"
+		f.Class, f.Code = event.ClassPermanent, "SCHEMA_REJECTED"
 		f.Hint = "correct the payload or the subject's compatibility setting, then run postrider events retry EVENT_ID"
 	}
 	return f
@@ -134,19 +134,19 @@ func (r *Registry) failed(subject string, err error) *relay.Failure {
 
 const codeNotFound = "SCHEMA_NOT_FOUND"
 
-func (r *Registry) missing(subject, reason string) *relay.Failure {
+func (r *Registry) missing(subject, reason string) *event.Failure {
 	return r.unusable(subject, reason, "register the schema")
 }
 
 // unusable waits like a missing topic, since a schema may be deployed just after its service.
-func (r *Registry) unusable(subject, reason, remedy string) *relay.Failure {
+func (r *Registry) unusable(subject, reason, remedy string) *event.Failure {
 	about := fmt.Sprintf("subject %.200q", subject)
-	return &relay.Failure{Class: relay.ClassPermanent, Code: codeNotFound, Grace: r.grace,
+	return &event.Failure{Class: event.ClassPermanent, Code: codeNotFound, Grace: r.grace,
 		Text: about + " " + reason, Hint: remedy + ", then run postrider events retry --status DEAD --error " + shellquote.Word(codeNotFound+": "+about)}
 }
 
 // Reach checks the address and the credentials, for when no subject is known.
-func (r *Registry) Reach(ctx context.Context) *relay.Failure {
+func (r *Registry) Reach(ctx context.Context) *event.Failure {
 	defer r.transport.CloseIdleConnections()
 	_, err := r.client.Subjects(ctx)
 	if e, ok := errors.AsType[*sr.ResponseError](err); err == nil || ok && e.StatusCode == http.StatusForbidden { // The relay need not list subjects.

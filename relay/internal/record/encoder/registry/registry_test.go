@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record/encoder/connect"
 )
 
@@ -88,7 +88,7 @@ func TestAvroNamesTheFieldThatDoesNotFit(t *testing.T) {
 	} {
 		_, failure := r.Encode(Target{Subject: "s", Kind: sr.TypeAvro}, []byte(document))
 		require.NotNil(t, failure, document)
-		require.Equal(t, relay.ClassPermanent, failure.Class)
+		require.Equal(t, event.ClassPermanent, failure.Class)
 		require.Contains(t, failure.Text, want)
 		require.NotContains(t, failure.Text, "secret")
 	}
@@ -117,7 +117,7 @@ func TestAnOutageIsNoEventsFault(t *testing.T) {
 		before := r.requests.Load()
 		for range 100 {
 			_, failure = r.Encode(Target{Subject: "new", Kind: sr.TypeAvro}, []byte("1"))
-			require.Equal(t, relay.ClassUnavailable, failure.Class)
+			require.Equal(t, event.ClassUnavailable, failure.Class)
 			_, failure = r.Encode(Target{Subject: "known", Kind: sr.TypeAvro}, []byte("1"))
 			require.Nil(t, failure, "a cached schema stays in use")
 		}

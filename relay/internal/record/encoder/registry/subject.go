@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // maxVersions bounds the versions of a subject that are used, newest first.
@@ -70,7 +70,7 @@ func (r *Registry) askSubject(ctx context.Context, name string) *lookup {
 	return l
 }
 
-func (r *Registry) checkRules(subject string, s *schema) *relay.Failure {
+func (r *Registry) checkRules(subject string, s *schema) *event.Failure {
 	rule := s.writeRule()
 	if rule == "" {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record/encoder/connect"
 )
 
@@ -32,7 +32,7 @@ func (r *rig) event(eventType, document string) string {
 	return valueOrFailure(r.Encode(Target{Subject: "s", EventType: eventType}, []byte(document)))
 }
 
-func valueOrFailure(value []byte, failure *relay.Failure) string {
+func valueOrFailure(value []byte, failure *event.Failure) string {
 	if failure != nil {
 		return failure.Error()
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
@@ -49,7 +49,7 @@ func (l *backlogLog) Next(_ context.Context, limit int, _ int64) (b cdc.Batch, _
 	return b, nil
 }
 
-func (l *backlogLog) Commit(ctx context.Context, records []relay.Record, checkpoint []byte) ([]relay.Result, error) {
+func (l *backlogLog) Commit(ctx context.Context, records []event.Record, checkpoint []byte) ([]event.Result, error) {
 	if len(records) > 0 {
 		time.Sleep(l.took)
 		if l.sizes = append(l.sizes, len(records)); len(l.sizes) == l.throttled {

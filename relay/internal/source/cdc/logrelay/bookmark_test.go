@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
@@ -24,7 +24,7 @@ func TestBookmarkIsWrittenEarlyOnlyForAReminderThatIsNear(t *testing.T) {
 	for _, distant := range []bool{false, true} {
 		s := &session{Relay: New(Options{Parked: reminderTable{distant: distant}, OnParked: func() {}}), stored: &Checkpoint{Park: []int{0}}}
 		s.bookmarks.writtenAt = time.Now().Add(-bookmarkWhileDue)
-		require.NoError(t, s.apply(t.Context(), []cdc.Change{{Event: &relay.Event{NotBefore: time.Now()}}}))
+		require.NoError(t, s.apply(t.Context(), []cdc.Change{{Event: &event.Event{NotBefore: time.Now()}}}))
 		require.Equal(t, !distant, s.bookmarks.due())
 	}
 }

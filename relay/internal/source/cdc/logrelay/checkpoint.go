@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
@@ -38,7 +38,7 @@ func ParseCheckpoint(stored []byte) (*Checkpoint, error) {
 	var c Checkpoint
 	err := json.Unmarshal(stored, &c)
 	if c.Format > checkpointFormat {
-		return nil, &relay.SetupError{Kind: relay.SetupConflict, Thing: "log position", Fix: "upgrade this relay",
+		return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "log position", Fix: "upgrade this relay",
 			Reason: fmt.Sprintf("has format %d, but this version reads format %d", c.Format, checkpointFormat)}
 	}
 	valid := err == nil && c.Format > 0
@@ -46,7 +46,7 @@ func ParseCheckpoint(stored []byte) (*Checkpoint, error) {
 		valid = valid && i >= 0 && i < c.Count
 	}
 	if !valid {
-		return nil, &relay.SetupError{Kind: relay.SetupConflict, Thing: "log position", Reason: "the checkpoint in the control topic is corrupt",
+		return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "log position", Reason: "the checkpoint in the control topic is corrupt",
 			Fix: "stop all relays and delete the control topic; parked events that were sent but not yet marked will be sent again\n" +
 				"then see what a reset would miss or duplicate: postrider source reset --dry-run", Err: err}
 	}
@@ -62,7 +62,7 @@ func (c *Checkpoint) Encode() []byte {
 
 func digest(changes []cdc.Change) (sum uint64) {
 	for _, c := range changes {
-		sum = 31*sum + relay.HashEvent(c.Event.ID)
+		sum = 31*sum + event.HashEvent(c.Event.ID)
 	}
 	return sum
 }

@@ -11,7 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
@@ -24,7 +25,7 @@ type Parked interface {
 	// Park atomically stores seq and the changes' events, without a start. It has no effect unless seq exceeds the stored one.
 	Park(ctx context.Context, seq int64, changes []cdc.Change) error
 	// Snapshot is Park for what fill adds and returns. Those rows were in the table before, and so may have a state already.
-	Snapshot(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (start string, err error)) error
+	Snapshot(ctx context.Context, seq int64, fill func(add func([]*event.Event) error) (start string, err error)) error
 	// BlockedKeys lists up to limit keys whose next event must wait behind a parked one, now or in the next two minutes.
 	BlockedKeys(ctx context.Context, limit int) ([]string, error)
 	// WaitingKeys is BlockedKeys without the keys whose parked events are all new and due, and so are about to be sent.
@@ -57,15 +58,15 @@ type Options struct {
 	Name       string // outbox.name
 	Log        cdc.Log
 	Parked     Parked
-	Router     relay.Router
-	Encode     relay.Encoder
+	Router     record.Router
+	Encode     record.Encoder
 	Batch      int
 	BatchBytes int64
 	Snapshot   Snapshot
-	Hooks      relay.Hooks
+	Hooks      event.Hooks
 	Logger     *slog.Logger
 	Attempts   *attempts.Counter
-	// BatchInterval is relay.Options.BatchInterval.
+	// BatchInterval is engine.Options.BatchInterval.
 	BatchInterval time.Duration
 	// FirstBatch is the size from which a backlog's batches grow to Batch, and ThrottledSince takes them back to it.
 	FirstBatch     int
@@ -162,12 +163,12 @@ func (r *Relay) Lead(ctx context.Context, term cdc.Term) error {
 // OperatorError returns nil for an error that retrying may cure.
 func OperatorError(err error) error {
 	if gap, ok := errors.AsType[*cdc.Gap](err); ok {
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "change log", Reason: gap.Reason, Fix: GapFix(gap), Err: err}
+		return &event.SetupError{Kind: event.SetupConflict, Thing: "change log", Reason: gap.Reason, Fix: GapFix(gap), Err: err}
 	}
 	if errors.Is(err, cdc.ErrPositionLost) {
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "change log", Reason: err.Error(), Fix: LostFix, Err: err}
+		return &event.SetupError{Kind: event.SetupConflict, Thing: "change log", Reason: err.Error(), Fix: LostFix, Err: err}
 	}
-	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
+	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable {
 		return err
 	}
 	return nil
@@ -191,7 +192,7 @@ func (r *Relay) report(err error) {
 	var repeated bool
 	r.update(func(s *Status) {
 		trouble := &s.DatabaseTrouble
-		if errors.As(err, new(*relay.Failure)) {
+		if errors.As(err, new(*event.Failure)) {
 			trouble = &s.KafkaTrouble
 		}
 		repeated, *trouble = *trouble == err.Error(), err.Error()

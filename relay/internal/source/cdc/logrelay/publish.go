@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
@@ -30,7 +30,7 @@ func (s *session) publish(ctx context.Context, batch cdc.Batch) (size int64, err
 	// During trouble the batch may have to shrink to fit a slow link, so it can take several commits.
 	for limit, pause := size, firstPause; ; {
 		part, bytes := prefix(batch, limit)
-		var outage *relay.Failure
+		var outage *event.Failure
 		switch err := s.commit(ctx, part, rejected); {
 		case err == nil:
 			batch.Changes, rejected = batch.Changes[len(part.Changes):], rejected[len(part.Changes):]
@@ -43,7 +43,7 @@ func (s *session) publish(ctx context.Context, batch cdc.Batch) (size int64, err
 		case errors.As(err, &outage):
 			s.report(outage)
 			s.o.Attempts.Failed(attempts.Send)
-			s.o.Hooks.Failed(part.Changes[0].Event, outage, relay.StateNew)
+			s.o.Hooks.Failed(part.Changes[0].Event, outage, event.StateNew)
 			if !task.Sleep(ctx, pause) {
 				return 0, ctx.Err()
 			}
@@ -120,8 +120,8 @@ func (s *session) commit(ctx context.Context, batch cdc.Batch, rejected []bool) 
 }
 
 // isRejection tells a rejected event from an outage. A forbidden topic uses no attempts, but must not stop the others.
-func isRejection(f *relay.Failure) bool {
-	return f.Class == relay.ClassPermanent || f.Class == relay.ClassRetriable || f.Code == "TOPIC_AUTHORIZATION_FAILED"
+func isRejection(f *event.Failure) bool {
+	return f.Class == event.ClassPermanent || f.Class == event.ClassRetriable || f.Code == "TOPIC_AUTHORIZATION_FAILED"
 }
 
 // split encodes what can be sent into s.records, and returns the indexes of the events to send and to park. It adds to
@@ -136,13 +136,13 @@ func (s *session) split(ctx context.Context, changes []cdc.Change, rejected []bo
 		}
 		e := c.Event
 		waits := e.Key != nil && (held[*e.Key] || s.blocked.keys[*e.Key])
-		due := e.NotBefore.IsZero() && e.State != relay.StateDead && e.State != relay.StateUnknown
+		due := e.NotBefore.IsZero() && e.State != event.StateDead && e.State != event.StateUnknown
 		if due && !waits && !rejected[i] && e.Malformed == nil {
 			switch failure := s.encode(e); {
 			case failure == nil:
 				send = append(send, i)
 				continue
-			case failure.Class == relay.ClassUnavailable: // parking would copy the whole log into the table
+			case failure.Class == event.ClassUnavailable: // parking would copy the whole log into the table
 				return nil, nil, failure
 			}
 		}
@@ -155,7 +155,7 @@ func (s *session) split(ctx context.Context, changes []cdc.Change, rejected []bo
 }
 
 // encode appends the event's record if it has one. Otherwise the parked table's relay meets and records the failure.
-func (s *session) encode(e *relay.Event) *relay.Failure {
+func (s *session) encode(e *event.Event) *event.Failure {
 	destination, failure := s.o.Router.Route(e)
 	if failure != nil {
 		return failure

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
@@ -59,7 +59,7 @@ func (s *session) findUnsent(ctx context.Context) (bool, error) {
 	}
 	search, cancel := context.WithTimeout(ctx, unsentSearchLimit)
 	defer cancel()
-	switch err := table.PreviewSnapshot(search, func(*relay.Event) error { return errFound }); {
+	switch err := table.PreviewSnapshot(search, func(*event.Event) error { return errFound }); {
 	case errors.Is(err, errFound):
 		return true, nil
 	case search.Err() != nil, OperatorError(err) != nil: // A relay needs no SELECT privilege once it has a position.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share/budget"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -26,7 +26,7 @@ type session struct {
 	unparking unparking
 	lookups   sync.WaitGroup // of blocked keys, in the background
 	sentRows  sentRows
-	records   []relay.Record // reused between batches
+	records   []event.Record // reused between batches
 	bookmarks bookmarks
 	ends      logEnds
 

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
 // ErrSnapshotUnset means that it is not known whether the rows in the table were published.
-var ErrSnapshotUnset = &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.snapshot",
+var ErrSnapshotUnset = &event.SetupError{Kind: event.SetupUsage, Thing: "relay.snapshot",
 	Reason: "is not set, and the outbox table already has rows",
 	Fix:    "to publish them, even if they were published before, set relay.snapshot: initial\nto never publish them, set relay.snapshot: never"}
 
@@ -30,7 +30,7 @@ func Reset(ctx context.Context, log cdc.Log, parked Parked, stored *Checkpoint, 
 }
 
 // Start passes the events that precede a new position to add, and returns that position.
-type Start func(add func([]*relay.Event) error) (cdc.Position, error)
+type Start func(add func([]*event.Event) error) (cdc.Position, error)
 
 // Restart is Reset for any Start.
 func Restart(ctx context.Context, parked Parked, stored *Checkpoint, start Start) (cdc.Position, error) {
@@ -46,7 +46,7 @@ func Restart(ctx context.Context, parked Parked, stored *Checkpoint, start Start
 
 // initialize stores the snapshot and its position in one database transaction, so an interrupted one publishes nothing.
 func initialize(ctx context.Context, parked Parked, seq int64, start Start) (at cdc.Position, err error) {
-	err = parked.Snapshot(ctx, seq, func(add func([]*relay.Event) error) (_ string, err error) {
+	err = parked.Snapshot(ctx, seq, func(add func([]*event.Event) error) (_ string, err error) {
 		if at, err = start(add); err != nil {
 			return "", err
 		}
@@ -57,16 +57,16 @@ func initialize(ctx context.Context, parked Parked, seq int64, start Start) (at 
 }
 
 func fromTable(ctx context.Context, log cdc.Log, choice Snapshot) Start {
-	return func(add func([]*relay.Event) error) (cdc.Position, error) {
+	return func(add func([]*event.Event) error) (cdc.Position, error) {
 		return log.Init(ctx, snapshotTo(add, choice))
 	}
 }
 
-func snapshotTo(add func([]*relay.Event) error, choice Snapshot) func([]*relay.Event) error {
+func snapshotTo(add func([]*event.Event) error, choice Snapshot) func([]*event.Event) error {
 	if choice == SnapshotNever {
 		return nil
 	}
-	return func(events []*relay.Event) error {
+	return func(events []*event.Event) error {
 		if len(events) > 0 && choice == SnapshotUnset {
 			return ErrSnapshotUnset
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
@@ -47,7 +47,7 @@ func TestReaderPausesOnlyForAKeyThatCanLeaveTheParkedTable(t *testing.T) {
 			var paused time.Duration
 			for start := time.Now(); time.Since(start) < time.Minute; time.Sleep(10 * ms) {
 				began := time.Now()
-				require.NoError(t, s.awaitUnparking(t.Context(), []cdc.Change{{Event: &relay.Event{Key: &c.key}}}))
+				require.NoError(t, s.awaitUnparking(t.Context(), []cdc.Change{{Event: &event.Event{Key: &c.key}}}))
 				require.LessOrEqual(t, time.Since(began), 200*ms, name)
 				paused += time.Since(began)
 			}

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
@@ -23,14 +23,14 @@ type world struct {
 	poison bool
 	outage int // commits left to fail
 
-	log       []*relay.Event
+	log       []*event.Event
 	slot      bool
 	confirmed int
 
 	seq        int64
 	start      string
 	bookmark   string
-	parked     []*relay.Event
+	parked     []*event.Event
 	everParked int
 	lookups    atomic.Int64
 	turns      atomic.Int64
@@ -58,7 +58,7 @@ func (w *world) write(n int) {
 	for range n {
 		value := strconv.Itoa(len(w.log))
 		// Ids repeat, and a key's events go to several topics.
-		e := &relay.Event{ID: fmt.Sprint(w.rand.IntN(50)), Key: new(fmt.Sprint("k", w.rand.IntN(6))), Topic: fmt.Sprint("t", w.rand.IntN(2)), Payload: []byte(value)}
+		e := &event.Event{ID: fmt.Sprint(w.rand.IntN(50)), Key: new(fmt.Sprint("k", w.rand.IntN(6))), Topic: fmt.Sprint("t", w.rand.IntN(2)), Payload: []byte(value)}
 		switch roll := w.rand.IntN(30); {
 		case w.poison && roll == 0:
 			e.Topic = "not a topic"
@@ -104,7 +104,7 @@ func (w *world) lead(ctx context.Context) {
 type node struct {
 	*world
 	cdc.Log
-	relay.Hooks
+	event.Hooks
 	cancel func()
 	dead   bool
 	next   int
@@ -143,7 +143,7 @@ func (n *node) step(ctx context.Context) error {
 func at(i int) cdc.Position    { return cdc.Position{Log: strconv.Itoa(i / 4), Ordinal: int64(i % 4)} }
 func index(p cdc.Position) int { tx, _ := strconv.Atoi(p.Log); return 4*tx + int(p.Ordinal) }
 
-func (n *node) Init(ctx context.Context, snapshot func([]*relay.Event) error) (cdc.Position, error) {
+func (n *node) Init(ctx context.Context, snapshot func([]*event.Event) error) (cdc.Position, error) {
 	defer n.turn()()
 	if n.dead || n.leader != n {
 		return cdc.Position{}, errInjected // the term's context has ended
@@ -204,17 +204,17 @@ func (n *node) State(ctx context.Context) (int64, string, error) {
 }
 
 func (n *node) Park(ctx context.Context, seq int64, changes []cdc.Change) error {
-	var events []*relay.Event
+	var events []*event.Event
 	for _, c := range changes {
 		events = append(events, c.Event)
 	}
-	return n.Snapshot(ctx, seq, func(add func([]*relay.Event) error) (string, error) { return "", add(events) })
+	return n.Snapshot(ctx, seq, func(add func([]*event.Event) error) (string, error) { return "", add(events) })
 }
 
-func (n *node) Snapshot(ctx context.Context, seq int64, fill func(func([]*relay.Event) error) (string, error)) error {
+func (n *node) Snapshot(ctx context.Context, seq int64, fill func(func([]*event.Event) error) (string, error)) error {
 	defer n.turn()()
-	var added []*relay.Event
-	start, err := fill(func(events []*relay.Event) error { added = append(added, events...); return nil })
+	var added []*event.Event
+	start, err := fill(func(events []*event.Event) error { added = append(added, events...); return nil })
 	if err := errors.Join(err, n.step(ctx)); err != nil {
 		return err
 	}
@@ -275,9 +275,9 @@ func (n *node) Checkpoint(ctx context.Context) ([]byte, error) {
 	return checkpoint, n.step(ctx)
 }
 
-func (n *node) Commit(ctx context.Context, records []relay.Record, checkpoint []byte) ([]relay.Result, error) {
+func (n *node) Commit(ctx context.Context, records []event.Record, checkpoint []byte) ([]event.Result, error) {
 	defer n.turn()()
-	results, down := make([]relay.Result, len(records)), &relay.Failure{Class: relay.ClassUnavailable}
+	results, down := make([]event.Result, len(records)), &event.Failure{Class: event.ClassUnavailable}
 	if n.step(ctx) != nil {
 		return nil, down
 	}
@@ -289,8 +289,8 @@ func (n *node) Commit(ctx context.Context, records []relay.Record, checkpoint []
 		results[n.rand.IntN(len(records))].Failure = down
 		return results, nil
 	}
-	if i := slices.IndexFunc(records, func(r relay.Record) bool { return n.rejected[string(r.Value)] }); i >= 0 {
-		results[i].Failure = &relay.Failure{Class: relay.ClassPermanent}
+	if i := slices.IndexFunc(records, func(r event.Record) bool { return n.rejected[string(r.Value)] }); i >= 0 {
+		results[i].Failure = &event.Failure{Class: event.ClassPermanent}
 		return results, nil
 	}
 	for _, r := range records {
@@ -309,5 +309,5 @@ func (n *node) NextWriteBytes(int64) int64 {
 	return n.rand.Int64N(2000)
 }
 
-func (*node) Sent(*relay.Event, relay.Receipt, time.Duration, time.Duration) {}
-func (*node) Failed(*relay.Event, *relay.Failure, relay.State)               {}
+func (*node) Sent(*event.Event, event.Receipt, time.Duration, time.Duration) {}
+func (*node) Failed(*event.Event, *event.Failure, event.State)               {}

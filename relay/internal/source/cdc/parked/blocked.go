@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
@@ -26,7 +26,7 @@ func (t *Table) WaitingKeys(ctx context.Context, limit int) ([]string, error) {
 func (t *Table) keys(ctx context.Context, limit int, orElse string) (keys []string, err error) {
 	// Each alternative is a range of the index on the status and the time, so that waiting scheduled rows are not read.
 	blocks := "status IN ('SENDING', 'FAILED') OR status = 'NEW' AND next_retry_at < " + t.soon() + orElse
-	if t.options.OnDead != relay.OnDeadSkip {
+	if t.options.OnDead != event.OnDeadSkip {
 		blocks += " OR status = 'DEAD' AND " + state.DiscardNote("last_error") + " IS NOT TRUE"
 	}
 	query := fmt.Sprintf("SELECT DISTINCT message_key, 0 FROM %s WHERE (%s) AND message_key IS NOT NULL LIMIT %d", t.events, blocks, limit)

@@ -8,12 +8,12 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // fit returns a row that the server accepts. Text grows when it is converted to UTF-8, so a payload can exceed the limit
 // under which it was written. The payload is then parked compressed, because this may be its only copy.
-func (t *Table) fit(ctx context.Context, tx *sql.Tx, row relay.EventRow) (relay.EventRow, error) {
+func (t *Table) fit(ctx context.Context, tx *sql.Tx, row event.EventRow) (event.EventRow, error) {
 	var limit int64
 	if err := tx.QueryRowContext(ctx, t.dialect.Parking().MaxRowBytes).Scan(&limit); err != nil {
 		return row, fmt.Errorf("read max_allowed_packet: %w", err)

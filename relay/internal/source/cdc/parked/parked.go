@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
@@ -21,7 +21,7 @@ import (
 type Table struct {
 	db            *sql.DB
 	dialect       db.Dialect
-	options       relay.StoreOptions // of the outbox table
+	options       event.StoreOptions // of the outbox table
 	events, state string             // quoted
 	ahead         aheadSearch
 	clock         atomic.Pointer[clockReading] // from the latest query for keys
@@ -29,7 +29,7 @@ type Table struct {
 
 // New takes ownership of connections to the database of the outbox table that o describes, which must have a change
 // log. The companion tables need not exist.
-func New(pool *sql.DB, o relay.StoreOptions) *Table {
+func New(pool *sql.DB, o event.StoreOptions) *Table {
 	d := db.For(db.EngineOf(o.URL))
 	pool.SetConnMaxIdleTime(5 * time.Second) // below the idle timeout that begin sets
 	return &Table{db: pool, dialect: d, options: o, events: quoted(d, o.Table.Name, eventsSuffix), state: quoted(d, o.Table.Name, stateSuffix)}
@@ -51,17 +51,17 @@ func (t *Table) State(ctx context.Context) (seq int64, start string, err error) 
 
 // Park is ParkRows for events from the log.
 func (t *Table) Park(ctx context.Context, seq int64, changes []cdc.Change) error {
-	rows := make([]relay.EventRow, len(changes))
+	rows := make([]event.EventRow, len(changes))
 	for i, c := range changes {
 		rows[i] = RowOf(c.Event)
 		rows[i].UpdatedAt = c.Written
 	}
-	return t.ParkRows(ctx, seq, func(add func([]relay.EventRow) error) (string, error) { return "", add(rows) })
+	return t.ParkRows(ctx, seq, func(add func([]event.EventRow) error) (string, error) { return "", add(rows) })
 }
 
 // ParkRows atomically stores the rows that fill adds, with seq and the start that it returns. It stores nothing if seq
 // has already been reached. The transaction begins at the first add, because creating a slot would wait for it.
-func (t *Table) ParkRows(ctx context.Context, seq int64, fill func(add func([]relay.EventRow) error) (start string, err error)) error {
+func (t *Table) ParkRows(ctx context.Context, seq int64, fill func(add func([]event.EventRow) error) (start string, err error)) error {
 	var tx *sql.Tx
 	var stored int64
 	defer func() {
@@ -69,7 +69,7 @@ func (t *Table) ParkRows(ctx context.Context, seq int64, fill func(add func([]re
 			_ = tx.Rollback()
 		}
 	}()
-	add := func(events []relay.EventRow) (err error) {
+	add := func(events []event.EventRow) (err error) {
 		if tx == nil {
 			if tx, err = t.begin(ctx); err == nil {
 				stored, err = t.lockState(ctx, tx)
@@ -111,7 +111,7 @@ func (t *Table) lockState(ctx context.Context, tx *sql.Tx) (seq int64, err error
 
 // insert keeps its statements within the limits on parameters and packet size. A negative id numbers the rows from
 // there; otherwise the database does.
-func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow, id int64) (err error) {
+func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []event.EventRow, id int64) (err error) {
 	columns := "(" + rowColumns + ", " + stateColumns + ", updated_at)"
 	if id < 0 {
 		columns = "(id, " + columns[1:] + t.dialect.Parking().ExplicitID
@@ -157,10 +157,10 @@ func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow,
 const firstReplayID = -1_000_000_000_000
 
 // IsReplay reports whether AddReplays has stored a row.
-func IsReplay(row relay.RowID) bool { return strings.HasPrefix(string(row), "-") }
+func IsReplay(row event.RowID) bool { return strings.HasPrefix(string(row), "-") }
 
 // AddReplays stores copies of events that were sent before.
-func (t *Table) AddReplays(ctx context.Context, rows []relay.EventRow) error {
+func (t *Table) AddReplays(ctx context.Context, rows []event.EventRow) error {
 	err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		if _, err := t.lockState(ctx, tx); err != nil { // keeps two commands from taking the same ids
 			return err
@@ -198,13 +198,13 @@ func (t *Table) DeleteSent(ctx context.Context) error {
 }
 
 // Resolve gives a state to those of the rows that were parked with an unknown status.
-func (t *Table) Resolve(ctx context.Context, rows []relay.RowID, state relay.State) error {
+func (t *Table) Resolve(ctx context.Context, rows []event.RowID, state event.State) error {
 	return t.exec(ctx, forRows(fmt.Sprintf("UPDATE %s SET status = '%s', last_error = NULL, next_retry_at = COALESCE(next_retry_at, updated_at) WHERE status = '%s' AND",
-		t.events, state, relay.StateUnknown), rows)...)
+		t.events, state, event.StateUnknown), rows)...)
 }
 
 // forRows completes a statement with lists of row ids, which are integers.
-func forRows(statement string, rows []relay.RowID) (statements []string) {
+func forRows(statement string, rows []event.RowID) (statements []string) {
 	for part := range slices.Chunk(rows, 1000) {
 		ids := make([]string, len(part))
 		for i, row := range part {

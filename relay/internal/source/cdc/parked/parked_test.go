@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/mysql"
 	"github.com/postrider/postrider/relay/internal/source/postgres"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
@@ -30,7 +30,7 @@ func eachTable(t *testing.T, f func(*testing.T, *Table)) {
 			}
 			pool, err := open(t.Context(), url)
 			require.NoError(t, err)
-			table := New(pool, relay.StoreOptions{URL: url, Table: relay.Table{Name: `"` + name + `"`, Columns: relay.Columns{ID: "id", Payload: "payload"}}})
+			table := New(pool, event.StoreOptions{URL: url, Table: event.Table{Name: `"` + name + `"`, Columns: event.Columns{ID: "id", Payload: "payload"}}})
 			name = table.dialect.Quote(name)
 			t.Cleanup(func() {
 				assert.NoError(t, table.exec(context.Background(), "DROP TABLE IF EXISTS "+name+", "+table.events+", "+table.state))
@@ -51,9 +51,9 @@ func concurrently(t *testing.T, f func() error) {
 	running.Wait()
 }
 
-func filling(failure error, events ...*relay.Event) func(func([]relay.EventRow) error) (string, error) {
-	return func(add func([]relay.EventRow) error) (string, error) {
-		var rows []relay.EventRow
+func filling(failure error, events ...*event.Event) func(func([]event.EventRow) error) (string, error) {
+	return func(add func([]event.EventRow) error) (string, error) {
+		var rows []event.EventRow
 		for _, e := range events {
 			rows = append(rows, RowOf(e))
 		}
@@ -61,10 +61,10 @@ func filling(failure error, events ...*relay.Event) func(func([]relay.EventRow) 
 	}
 }
 
-func reader(t *testing.T, table *Table) relay.Admin {
-	o := relay.StoreOptions{URL: table.options.URL, Name: "test", Table: Mapping(table.options.Table.Name), ReadOnly: true}
+func reader(t *testing.T, table *Table) event.Admin {
+	o := event.StoreOptions{URL: table.options.URL, Name: "test", Table: Mapping(table.options.Table.Name), ReadOnly: true}
 	var store interface {
-		relay.Admin
+		event.Admin
 		Close() error
 	}
 	var err error
@@ -81,13 +81,13 @@ func reader(t *testing.T, table *Table) relay.Admin {
 func TestParkedEventsAreReadBackUnchanged(t *testing.T) {
 	const binary = "\x00\xff'\\ "
 	long := strings.Repeat(rand.Text(), 4000)
-	_, malformed := relay.DecodeHeaders([]byte(`{"a": é`))
-	events := []*relay.Event{
+	_, malformed := event.DecodeHeaders([]byte(`{"a": é`))
+	events := []*event.Event{
 		{ID: "tombstone"},
 		{ID: "", Key: new(""), Payload: []byte{}},
 		{ID: binary, AggregateType: binary, AggregateID: binary, Type: binary, Topic: binary, Key: new(binary), Payload: []byte(binary)},
 		{ID: long, Topic: long, Key: &long, Payload: []byte(strings.Repeat(long, 20)), CreatedAt: time.Date(2024, 3, 31, 2, 30, 0, 123456000, time.UTC)},
-		{ID: "headers", Headers: []relay.Header{{Name: "b", Value: []byte("\x00😀\"\\")}, {Name: "", Value: []byte("1.0")}, {Name: "b", Value: []byte("é")}}},
+		{ID: "headers", Headers: []event.Header{{Name: "b", Value: []byte("\x00😀\"\\")}, {Name: "", Value: []byte("1.0")}, {Name: "b", Value: []byte("é")}}},
 		{ID: "malformed", Malformed: malformed},
 	}
 	eachTable(t, func(t *testing.T, table *Table) {
@@ -107,11 +107,11 @@ func TestParkedEventsAreReadBackUnchanged(t *testing.T) {
 
 func TestParkIsAtomicAndIdempotent(t *testing.T) {
 	eachTable(t, func(t *testing.T, table *Table) {
-		ctx, e := t.Context(), &relay.Event{ID: "repeated"}
+		ctx, e := t.Context(), &event.Event{ID: "repeated"}
 		require.ErrorIs(t, table.ParkRows(ctx, 2, filling(assert.AnError, e)), assert.AnError)
 		concurrently(t, func() error { return table.ParkRows(ctx, 2, filling(nil, e, e)) })
 		require.NoError(t, table.ParkRows(ctx, 1, filling(nil, e)))
-		rows, err := reader(t, table).List(ctx, relay.Filter{})
+		rows, err := reader(t, table).List(ctx, event.Filter{})
 		require.NoError(t, err)
 		require.Len(t, rows, 2)
 		seq, start, err := table.State(ctx)

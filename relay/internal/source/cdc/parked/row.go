@@ -11,7 +11,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
@@ -21,26 +21,26 @@ const rowColumns = "event_id, aggregate_type, aggregate_id, event_type, topic, m
 const stateColumns = "status, retry_count, next_retry_at, last_error"
 
 // RowOf returns the row that parks an event from the log.
-func RowOf(e *relay.Event) relay.EventRow {
-	r := relay.EventRow{Event: *e, NextRetryAt: e.NotBefore}
+func RowOf(e *event.Event) event.EventRow {
+	r := event.EventRow{Event: *e, NextRetryAt: e.NotBefore}
 	switch {
-	case e.State == relay.StateDead:
+	case e.State == event.StateDead:
 		r.NextRetryAt, r.LastError = time.Time{}, "the row is marked as dead in the outbox table"
-	case e.State == relay.StateUnknown:
+	case e.State == event.StateUnknown:
 		r.LastError = "the row's status is not in outbox.states"
-	case e.NotBefore.IsZero() || e.State != relay.StateFailed:
-		r.State = relay.StateNew
+	case e.NotBefore.IsZero() || e.State != event.StateFailed:
+		r.State = event.StateNew
 	}
 	return r
 }
 
 // rowValues returns the rowColumns and stateColumns from which a store reads the same event.
-func rowValues(d db.Dialect, r *relay.EventRow) []any {
+func rowValues(d db.Dialect, r *event.EventRow) []any {
 	e := &r.Event
 	var aggregateID, key, payload, created, due, lastError any // NULL
 	if !r.NextRetryAt.IsZero() {
 		due = r.NextRetryAt.UTC()
-	} else if r.State == relay.StateFailed { // Without a time, the retry index would not show that it is due.
+	} else if r.State == event.StateFailed { // Without a time, the retry index would not show that it is due.
 		due = time.Now().Add(-time.Hour).UTC()
 	}
 	if r.LastError != "" {
@@ -63,12 +63,12 @@ func rowValues(d db.Dialect, r *relay.EventRow) []any {
 }
 
 // updatedAt is nil for the current time. An event with a due time keeps the time of its writing, from which a store measures its delay.
-func (t *Table) updatedAt(r *relay.EventRow) any {
+func (t *Table) updatedAt(r *event.EventRow) any {
 	written := r.CreatedAt
 	if !t.options.Table.Own {
 		written = schedule.Latest(written, r.UpdatedAt)
 	}
-	if r.State != relay.StateNew || r.NextRetryAt.IsZero() || written.IsZero() {
+	if r.State != event.StateNew || r.NextRetryAt.IsZero() || written.IsZero() {
 		return nil
 	}
 	return written.UTC()
@@ -76,7 +76,7 @@ func (t *Table) updatedAt(r *relay.EventRow) any {
 
 // headersValue returns the headers column. That of a malformed event is no JSON object, so the relay marks the row
 // DEAD, and does so after each retry until an operator has corrected it.
-func headersValue(d db.Dialect, e *relay.Event) any {
+func headersValue(d db.Dialect, e *event.Event) any {
 	var text []byte
 	var invalid interface{ HeadersText() []byte }
 	switch {
@@ -98,8 +98,8 @@ func headersValue(d db.Dialect, e *relay.Event) any {
 	return string(text)
 }
 
-// encodeHeaders is the inverse of relay.DecodeHeaders.
-func encodeHeaders(headers []relay.Header) []byte {
+// encodeHeaders is the inverse of event.DecodeHeaders.
+func encodeHeaders(headers []event.Header) []byte {
 	text := []byte{'{'}
 	for i, h := range headers {
 		if i > 0 {

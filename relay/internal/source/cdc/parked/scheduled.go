@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -34,7 +34,7 @@ func (t *Table) Distant(c cdc.Change) bool {
 		return false
 	}
 	age := time.Since(clock.asked)
-	return age < soon && e.NotBefore.After(clock.database.Add(age+soon)) && RowOf(e).State == relay.StateNew && e.RetryCount == 0 &&
+	return age < soon && e.NotBefore.After(clock.database.Add(age+soon)) && RowOf(e).State == event.StateNew && e.RetryCount == 0 &&
 		mapping.ScheduleRule(t.options.Table).Kind(e.NotBefore, schedule.Latest(e.CreatedAt, c.Written)) == schedule.Scheduled
 }
 
@@ -47,12 +47,12 @@ func (t *Table) ScheduledSoon(ctx context.Context) (found bool, err error) {
 }
 
 // Postpone gives scheduled events new due times.
-func (t *Table) Postpone(ctx context.Context, times map[relay.RowID]time.Time) error {
+func (t *Table) Postpone(ctx context.Context, times map[event.RowID]time.Time) error {
 	err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		for _, row := range slices.Sorted(maps.Keys(times)) {
 			p := params{dialect: t.dialect}
 			update := "UPDATE " + t.events + " SET next_retry_at = " + p.bind(times[row].UTC()) + " WHERE status = 'NEW' AND"
-			if _, err := tx.ExecContext(ctx, forRows(update, []relay.RowID{row})[0], p.args...); err != nil {
+			if _, err := tx.ExecContext(ctx, forRows(update, []event.RowID{row})[0], p.args...); err != nil {
 				return err
 			}
 		}

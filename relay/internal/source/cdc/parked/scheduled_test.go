@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
@@ -18,13 +18,13 @@ func TestDistantAgreesWithTheKeysThatTheTableBlocks(t *testing.T) {
 		table.options.Table.Columns.NextRetryAt = "next_retry_at"
 		now, tomorrow := time.Now(), time.Now().Add(24*time.Hour)
 		var changes []cdc.Change
-		for key, e := range map[string]*relay.Event{
+		for key, e := range map[string]*event.Event{
 			"tomorrow":          {CreatedAt: now, NotBefore: tomorrow},
 			"soon":              {CreatedAt: now, NotBefore: now.Add(100 * time.Second)},
 			"due during a stop": {CreatedAt: now.Add(-48 * time.Hour), NotBefore: now.Add(-24 * time.Hour)},
 			"dated ahead":       {CreatedAt: tomorrow, NotBefore: tomorrow},
-			"failed":            {CreatedAt: now, NotBefore: tomorrow, State: relay.StateFailed},
-			"dead":              {CreatedAt: now, NotBefore: tomorrow, State: relay.StateDead},
+			"failed":            {CreatedAt: now, NotBefore: tomorrow, State: event.StateFailed},
+			"dead":              {CreatedAt: now, NotBefore: tomorrow, State: event.StateDead},
 			"plain":             {CreatedAt: now},
 		} {
 			e.Key = &key
@@ -47,7 +47,7 @@ func TestDistantAgreesWithTheKeysThatTheTableBlocks(t *testing.T) {
 }
 
 func reminder(now time.Time, delay time.Duration) cdc.Change {
-	return cdc.Change{Event: &relay.Event{CreatedAt: now, NotBefore: now.Add(delay)}, Written: now}
+	return cdc.Change{Event: &event.Event{CreatedAt: now, NotBefore: now.Add(delay)}, Written: now}
 }
 
 func TestDistantNeedsNoQueryAfterTheOneForBlockedKeys(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/parkedname"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -35,9 +35,9 @@ func quoted(d db.Dialect, table, suffix string) string {
 }
 
 // Mapping describes the parked table of an outbox table to a store.
-func Mapping(table string) relay.Table {
+func Mapping(table string) event.Table {
 	own := mapping.Presets["postrider"]
-	return relay.Table{
+	return event.Table{
 		Name: quoted(db.For(outbox.Postgres), table, eventsSuffix), TimeZone: "UTC", AfterSend: "mark",
 		Columns: own.Columns, States: own.States,
 	}
@@ -123,7 +123,7 @@ func (t *Table) Create(ctx context.Context) ([]string, error) {
 		err = t.exec(ctx, ddl...)
 	}
 	if db.Denied(err) {
-		return nil, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + missing[0], Err: err,
+		return nil, &event.SetupError{Kind: event.SetupPermission, Thing: "table " + missing[0], Err: err,
 			Reason: "is missing or not accessible, and this user may not create it",
 			Fix:    t.creation(ctx)}
 	}
@@ -141,10 +141,10 @@ func (t *Table) CheckOutbox(ctx context.Context) error {
 	}
 	switch {
 	case db.Denied(err):
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + name, Err: err,
+		return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + name, Err: err,
 			Reason: "this user lacks the SELECT privilege", Fix: t.grant(ctx, "SELECT", name)}
 	case db.NoTable(err):
-		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + name, Reason: "does not exist", Err: &db.MissingError{Err: err},
+		return &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + name, Reason: "does not exist", Err: &db.MissingError{Err: err},
 			Fix: "check outbox.table and database.url\nfor a new outbox, create Postrider's own table: postrider schema apply"}
 	}
 	return err
@@ -161,7 +161,7 @@ func (t *Table) CheckPrivileges(ctx context.Context) error {
 	}
 	// MySQL denies access to a table whether or not it exists, and a GRANT on a missing one fails.
 	if missing, _ := t.Missing(ctx); len(missing) > 0 {
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + missing[0], Err: err,
+		return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + missing[0], Err: err,
 			Reason: "is missing or not accessible", Fix: t.creation(ctx)}
 	}
 	return t.mayNotPark(ctx, err)
@@ -188,7 +188,7 @@ func (t *Table) creation(ctx context.Context) string {
 }
 
 func (t *Table) mayNotPark(ctx context.Context, denied error) error {
-	return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + t.events, Reason: "this user may not park events", Fix: t.grants(ctx), Err: denied}
+	return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + t.events, Reason: "this user may not park events", Fix: t.grants(ctx), Err: denied}
 }
 
 func (t *Table) grants(ctx context.Context) string {

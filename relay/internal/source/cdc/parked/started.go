@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -17,14 +17,14 @@ func (t *Table) Started(ctx context.Context) (bool, error) {
 	}
 	seq, _, err := t.State(ctx)
 	if db.Denied(err) {
-		return false, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + t.state, Err: err,
+		return false, &event.SetupError{Kind: event.SetupPermission, Thing: "table " + t.state, Err: err,
 			Reason: "this user lacks the SELECT privilege", Fix: t.grant(ctx, "SELECT", t.state)}
 	}
 	return seq > 0, err
 }
 
 // Release records that the outbox table is no longer in log-only mode, and deletes the rows whose state it has taken over.
-func (t *Table) Release(ctx context.Context, moved []relay.RowID) error {
+func (t *Table) Release(ctx context.Context, moved []event.RowID) error {
 	return t.exec(ctx, append(forRows("DELETE FROM "+t.events+" WHERE", moved), "UPDATE "+t.state+" SET seq = 0, start_position = ''")...)
 }
 
@@ -41,14 +41,14 @@ func CheckReleased(ctx context.Context, a *sqlstore.Admin) error {
 	}
 	switch {
 	case db.Denied(err):
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + state, Err: err,
+		return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + state, Err: err,
 			Reason: "cannot be read to rule out log-only mode", Fix: db.Grant(ctx, d, a.Query, "SELECT", state)}
 	case err != nil:
 		return fmt.Errorf("check for log-only mode: %w", err)
 	case len(rows) == 0:
 		return nil
 	}
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + a.Name,
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + a.Name,
 		Reason: "is relayed with relay.after_send: leave, so polling it would republish its history",
 		Fix:    "set relay.source: tail and relay.after_send: leave\nto change the mode, stop the relays and run: postrider mode apply"}
 }

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -31,16 +31,16 @@ var (
 	errUnannounced = errors.New("polling found events that the log did not announce (expected after a replay)")
 )
 
-// Poller is the part of a relay.Relay that a Follower controls.
+// Poller is the part of a engine.Relay that a Follower controls.
 type Poller interface {
 	SetPollInterval(time.Duration)
-	Status() relay.Status
+	Status() event.Status
 }
 
 // Follower keeps a log stream open for one relay. All exported fields but IdleAfter are required.
 type Follower struct {
 	Watch  func(ctx context.Context, ready, committed func()) error // see cdc.Log
-	Counts func(ctx context.Context, bound int) (relay.Counts, error)
+	Counts func(ctx context.Context, bound int) (event.Counts, error)
 	Poller Poller
 	// Wake must not block. A commit is logged before it is visible, so the first read may miss it; the poller's
 	// next reads follow within milliseconds.
@@ -146,7 +146,7 @@ func (f *Follower) pace(ctx context.Context) error {
 
 func (f *Follower) settled(ctx context.Context) bool {
 	n, err := f.Counts(ctx, 1)
-	none := relay.Count{Exact: true}
+	none := event.Count{Exact: true}
 	return err == nil && n.New == none && n.Scheduled.Value == 0 && n.Sending == none && n.Failed == none && n.Dead == none
 }
 

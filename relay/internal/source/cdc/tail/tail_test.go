@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -23,8 +23,8 @@ type fixture struct {
 	stream chan error // nil is a commit
 
 	mu      sync.Mutex
-	status  relay.Status
-	counts  relay.Counts
+	status  event.Status
+	counts  event.Counts
 	reports []error
 	wakes   int
 }
@@ -39,7 +39,7 @@ func (x *fixture) SetPollInterval(d time.Duration) {
 	x.with(func() { x.status.PollInterval = cmp.Or(d, configured) })
 }
 
-func (x *fixture) Status() (s relay.Status) {
+func (x *fixture) Status() (s event.Status) {
 	x.with(func() { s = x.status })
 	return s
 }
@@ -52,14 +52,14 @@ func (x *fixture) intervalAfter(d time.Duration) time.Duration {
 
 // follow starts a Follower on an empty table that takes a second to count.
 func follow(t *testing.T) *fixture {
-	none := relay.Count{Exact: true}
-	x := &fixture{stream: make(chan error), status: relay.Status{Active: true, PollInterval: configured},
-		counts: relay.Counts{New: none, Sending: none, Failed: none, Dead: none}}
+	none := event.Count{Exact: true}
+	x := &fixture{stream: make(chan error), status: event.Status{Active: true, PollInterval: configured},
+		counts: event.Counts{New: none, Sending: none, Failed: none, Dead: none}}
 	f := &Follower{
 		Poller: x, Logger: slog.New(slog.DiscardHandler),
 		Wake:   func() { x.with(func() { x.wakes++ }) },
 		Report: func(err error) { x.with(func() { x.reports = append(x.reports, err) }) },
-		Counts: func(ctx context.Context, _ int) (n relay.Counts, _ error) {
+		Counts: func(ctx context.Context, _ int) (n event.Counts, _ error) {
 			x.with(func() { n = x.counts })
 			task.Sleep(ctx, time.Second)
 			return n, nil
@@ -84,7 +84,7 @@ func follow(t *testing.T) *fixture {
 func TestFollower_UnsentRowsKeepTheConfiguredInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := follow(t)
-		for _, state := range []*relay.Count{&x.counts.New, &x.counts.Sending, &x.counts.Failed, &x.counts.Dead} {
+		for _, state := range []*event.Count{&x.counts.New, &x.counts.Sending, &x.counts.Failed, &x.counts.Dead} {
 			require.Equal(t, idlePoll, x.intervalAfter(time.Minute))
 			x.with(func() { state.Value = 1 })
 			x.stream <- nil

@@ -5,7 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Origin says which database server a relay reads from. It is stored with each lane's offset, so its JSON form is
@@ -56,7 +56,7 @@ type Witness struct {
 
 // WitnessOf returns the Witness of a row. An event id can be as weak as a row id, so the aggregate counts too.
 func WitnessOf(row, eventID, aggregateID string) Witness {
-	return Witness{row, relay.HashEvent(eventID + "\x00" + aggregateID)}
+	return Witness{row, event.HashEvent(eventID + "\x00" + aggregateID)}
 }
 
 // Server is the database server of this relay.

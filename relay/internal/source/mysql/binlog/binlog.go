@@ -12,7 +12,7 @@ import (
 
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/mysql"
@@ -22,7 +22,7 @@ import (
 type log struct {
 	table    *sqlstore.LogTable
 	name     tableName // as configured
-	config   relay.Table
+	config   event.Table
 	logger   *slog.Logger
 	flavor   string
 	foldCase bool // lower_case_table_names

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // problems collects everything that is wrong, so that one round of fixes is enough.
@@ -34,19 +34,19 @@ func (l *log) check(ctx context.Context, durable bool) error {
 		l.checkSettings(&p, settings)
 		l.checkColumns(&p)
 	}
-	kind := relay.SetupUsage
+	kind := event.SetupUsage
 	if settings["log_bin"] != "ON" {
 		p.add("log_bin is OFF", "add log_bin and a nonzero server_id to the [mysqld] section of the option file, and restart the server")
 	} else if missing, err := l.checkAccess(ctx, &p); err != nil {
 		return err
 	} else if missing != "" {
-		kind = relay.SetupPermission
+		kind = event.SetupPermission
 		p.add("user "+l.table.Account+" lacks "+missing+" (the binlog holds the changes of every database)", "GRANT "+missing+" ON *.* TO "+l.table.Account+";")
 	}
 	if len(p.reasons) == 0 {
 		return nil
 	}
-	return &relay.SetupError{Kind: kind, Thing: "binlog", Reason: strings.Join(p.reasons, "; "), Fix: strings.Join(p.fixes, "\n")}
+	return &event.SetupError{Kind: kind, Thing: "binlog", Reason: strings.Join(p.reasons, "; "), Fix: strings.Join(p.fixes, "\n")}
 }
 
 // Check implements cdc.Checker.

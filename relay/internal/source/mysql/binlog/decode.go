@@ -13,7 +13,7 @@ import (
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -63,7 +63,7 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 	}
 	m, err := mapping.ResolveLog(d.log.config, mapping.CatalogOf(d.log.table.Quoted, names))
 	if err != nil {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + d.log.table.Quoted + " as logged at " + gtid, Reason: relay.AsSetup(err).Reason,
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + d.log.table.Quoted + " as logged at " + gtid, Reason: event.AsSetup(err).Reason,
 			Fix: `in outbox.columns, map a renamed column as "new|old" and an added or dropped one as "name?"`}
 	}
 	m.IgnoresCase = d.log.table.Mapping.IgnoresCase
@@ -116,7 +116,7 @@ func collationsOf(t *replication.TableMapEvent) map[int]uint64 {
 	return asBlobs.CollationMap()
 }
 
-func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Event, error) {
+func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]event.Event, error) {
 	if !bytes.Equal(d.definition, i.definition) {
 		if err := d.define(ctx, gtid, i.rows.Table); err != nil {
 			return nil, err
@@ -128,7 +128,7 @@ func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Ev
 		return nil, undecodable(gtid, "cannot decode the rows inserted into "+d.log.table.Quoted)
 	}
 	now := time.Now().Add(d.skew)
-	events := make([]relay.Event, len(i.rows.Rows))
+	events := make([]event.Event, len(i.rows.Rows))
 	for n, row := range i.rows.Rows {
 		for _, skipped := range i.rows.SkippedColumns[n] {
 			name, c := i.rows.Table.ColumnNameString()[skipped], &d.mapping.Columns
@@ -151,10 +151,10 @@ func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Ev
 }
 
 // event gives a row that must not be published StateSent.
-func (d *decoder) event(ctx context.Context, gtid string, row []any, images []byte) (e relay.Event, err error) {
+func (d *decoder) event(ctx context.Context, gtid string, row []any, images []byte) (e event.Event, err error) {
 	m := d.mapping
 	if d.rowEnd >= 0 && isHistory(row[d.rowEnd]) {
-		return relay.Event{State: relay.StateSent}, nil
+		return event.Event{State: event.StateSent}, nil
 	}
 	for i, c := range d.columns {
 		switch {
@@ -169,7 +169,7 @@ func (d *decoder) event(ctx context.Context, gtid string, row []any, images []by
 		}
 	}
 	if !m.Event(&e, d.values) {
-		e.State = relay.StateSent
+		e.State = event.StateSent
 		return e, nil
 	}
 	if c := d.createdAt; c != nil {

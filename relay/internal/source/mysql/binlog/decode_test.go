@@ -12,13 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/mysql"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-func sameEvents(r *rig, want []*relay.Event, got []cdc.Change) {
+func sameEvents(r *rig, want []*event.Event, got []cdc.Change) {
 	r.Helper()
 	require.Equal(r, len(want), len(got))
 	for i, w := range want {
@@ -32,16 +32,16 @@ func sameEvents(r *rig, want []*relay.Event, got []cdc.Change) {
 }
 
 // poll returns what the store reads from the table.
-func (r *rig) poll() []*relay.Event {
+func (r *rig) poll() []*event.Event {
 	table := r.table
 	table.AfterSend = "delete"
-	s, err := mysql.Open(r.ctx, relay.StoreOptions{URL: r.url.String(), Name: r.name, Table: table})
+	s, err := mysql.Open(r.ctx, event.StoreOptions{URL: r.url.String(), Name: r.name, Table: table})
 	require.NoError(r, err)
 	defer func() { _ = s.Close() }()
 	_, err = s.Acquire(r.ctx, nil)
 	require.NoError(r, err)
-	var events []*relay.Event
-	for request := (relay.Fetch{Limit: 1000, MaxBytes: 1 << 30}); ; {
+	var events []*event.Event
+	for request := (event.Fetch{Limit: 1000, MaxBytes: 1 << 30}); ; {
 		got, err := s.Fetch(r.ctx, request)
 		require.NoError(r, err)
 		for _, e := range got.Events {
@@ -104,7 +104,7 @@ func TestDecode_matches_polling(t *testing.T) {
 		r.exec("SET sql_mode = 'STRICT_ALL_TABLES'")
 		var l *log
 		var p cdc.Position
-		var polled []*relay.Event
+		var polled []*event.Event
 		for n, s := range samples {
 			r.exec("DROP TABLE IF EXISTS "+table, fmt.Sprintf("CREATE TABLE %s (y YEAR, b BIT(3), g POINT, s SET('a'), id BIGINT UNSIGNED PRIMARY KEY, aggregatetype %s, "+
 				"aggregateid %[2]s, message_key VARCHAR(9), `PAY 荷` %s, headers JSON, created_at %s(6) NULL)", table, s.key, s.body, []string{"DATETIME", "TIMESTAMP"}[n%2]))

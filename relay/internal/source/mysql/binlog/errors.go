@@ -7,11 +7,11 @@ import (
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
-var errDemoted = &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "server", Reason: "is read-only, so it is not the primary",
+var errDemoted = &event.SetupError{Kind: event.SetupUnreachable, Thing: "server", Reason: "is read-only, so it is not the primary",
 	Fix: "wait for the failover to finish\nor point database.url at the primary"}
 
 func lost(format string, args ...any) error {
@@ -20,7 +20,7 @@ func lost(format string, args ...any) error {
 
 // undecodable reports something in the log that reading again cannot get past.
 func undecodable(where, reason string) error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "binlog at " + where, Reason: reason,
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "binlog at " + where, Reason: reason,
 		Fix: "correct the cause, then run postrider source reset --snapshot, which publishes every row in the table and so duplicates events"}
 }
 

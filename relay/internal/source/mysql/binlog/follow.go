@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -249,11 +249,11 @@ func (r *reader) findUnlogged(ctx context.Context, scope sqlstore.Scope) (ids []
 	err = r.log.table.SnapshotOf(ctx, scope, func() (err error) {
 		from := r.position
 		from.server, from.partial = "", map[string]int64{} // its offset is still that of the previous transaction
-		if later, since, err = r.log.insertedAfter(ctx, from); since.replaced || errors.Is(err, errTooManyInserts) || relay.AsSetup(err) != nil {
+		if later, since, err = r.log.insertedAfter(ctx, from); since.replaced || errors.Is(err, errTooManyInserts) || event.AsSetup(err) != nil {
 			return errUnknown
 		}
 		return err
-	}, func(e *relay.Event) error {
+	}, func(e *event.Event) error {
 		if f := fingerprintOf(e); later[f] > 0 {
 			later[f]--
 		} else if ids = append(ids, e.ID); len(ids) > maxListed {

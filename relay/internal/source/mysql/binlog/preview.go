@@ -3,10 +3,10 @@ package binlog
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // PreviewSnapshot implements cdc.Previewer.
-func (l *log) PreviewSnapshot(ctx context.Context, visit func(*relay.Event) error) error {
+func (l *log) PreviewSnapshot(ctx context.Context, visit func(*event.Event) error) error {
 	return l.table.Snapshot(ctx, func() error { return nil }, visit)
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
@@ -154,7 +154,7 @@ func (r *reader) publish(ctx context.Context, commit, t *transaction) error {
 		}
 		changes := make([]cdc.Change, 0, len(events))
 		for j := range events {
-			if after.Ordinal++; after.Ordinal > skip && events[j].State != relay.StateSent {
+			if after.Ordinal++; after.Ordinal > skip && events[j].State != event.StateSent {
 				sent, err := r.decoder.sentTime(ctx, i.rows.Rows[j], i.at)
 				if err != nil {
 					return err

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
@@ -28,7 +28,7 @@ type rig struct {
 	name    string
 	mariadb bool
 	db      *sql.DB
-	table   relay.Table
+	table   event.Table
 }
 
 func onBoth(t *testing.T, test func(*rig)) {
@@ -53,9 +53,9 @@ func connectRig(t *testing.T, address string) *rig {
 	t.Cleanup(cancel)
 	db := testdb.Open(t, address)
 	db.SetMaxOpenConns(1)
-	return &rig{T: t, ctx: ctx, url: *u, name: u.Path[1:], mariadb: u.Scheme == "mariadb", db: db, table: relay.Table{
-		Name: "outbox", States: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
-		Columns: relay.Columns{ID: "id", AggregateType: "aggregatetype", AggregateID: "aggregateid", EventType: "type?", Payload: "payload",
+	return &rig{T: t, ctx: ctx, url: *u, name: u.Path[1:], mariadb: u.Scheme == "mariadb", db: db, table: event.Table{
+		Name: "outbox", States: event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
+		Columns: event.Columns{ID: "id", AggregateType: "aggregatetype", AggregateID: "aggregateid", EventType: "type?", Payload: "payload",
 			Status: "status?", LastError: "last_error?", CreatedAt: "created_at?", Headers: "headers?", MessageKey: "message_key?"},
 	}}
 }
@@ -107,9 +107,9 @@ func (r *rig) start() (*log, cdc.Position) {
 	return l, p
 }
 
-func (r *rig) snapshot(l *log) (events []*relay.Event, p cdc.Position) {
+func (r *rig) snapshot(l *log) (events []*event.Event, p cdc.Position) {
 	r.Helper()
-	p, err := l.Init(r.ctx, func(batch []*relay.Event) error { events = append(events, batch...); return nil })
+	p, err := l.Init(r.ctx, func(batch []*event.Event) error { events = append(events, batch...); return nil })
 	require.NoError(r, err)
 	return events, p
 }
@@ -175,7 +175,7 @@ func (r *rig) await(commits chan struct{}, ended chan error) {
 // fix runs the statements of a setup error that names all of causes.
 func (r *rig) fix(err error, causes ...string) {
 	r.Helper()
-	setup := relay.AsSetup(err)
+	setup := event.AsSetup(err)
 	require.NotNil(r, setup, "%v", err)
 	for _, cause := range causes {
 		require.Contains(r, setup.Reason, cause)

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
@@ -15,7 +15,7 @@ const (
 	snapshotBytes  = 4 << 20
 )
 
-func (l *log) Init(ctx context.Context, snapshot func([]*relay.Event) error) (cdc.Position, error) {
+func (l *log) Init(ctx context.Context, snapshot func([]*event.Event) error) (cdc.Position, error) {
 	if err := l.check(ctx, true); err != nil {
 		return cdc.Position{}, err
 	}
@@ -52,14 +52,14 @@ func (l *log) visible(ctx context.Context) (position, error) {
 
 // snapshot delivers the rows committed up to p without blocking writers. Its read view is slightly
 // newer than p, so it omits the rows that the log shows were inserted in between.
-func (l *log) snapshot(ctx context.Context, p position, deliver func([]*relay.Event) error) error {
+func (l *log) snapshot(ctx context.Context, p position, deliver func([]*event.Event) error) error {
 	var newer map[fingerprint]int
-	var batch []*relay.Event
+	var batch []*event.Event
 	var size int64
 	err := l.table.Snapshot(ctx, func() (err error) {
 		newer, _, err = l.insertedAfter(ctx, p)
 		return err
-	}, func(e *relay.Event) error {
+	}, func(e *event.Event) error {
 		if len(newer) > 0 {
 			if f := fingerprintOf(e); newer[f] > 0 {
 				newer[f]--
@@ -83,7 +83,7 @@ func (l *log) snapshot(ctx context.Context, p position, deliver func([]*relay.Ev
 type fingerprint [sha256.Size]byte
 
 // fingerprintOf covers more than the id, which need not be unique.
-func fingerprintOf(e *relay.Event) fingerprint {
+func fingerprintOf(e *event.Event) fingerprint {
 	return sha256.Sum256(fmt.Appendf(nil, "%q%q%q%q%s", e.Row, e.ID, e.AggregateID, e.Type, e.Payload))
 }
 

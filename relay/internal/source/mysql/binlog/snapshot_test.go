@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
@@ -52,7 +52,7 @@ func TestSnapshot_orders_by_time_and_omits_sent_and_discarded_rows(t *testing.T)
 		events, _ := r.snapshot(l)
 		sameEvents(r, events, r.expect(l, p, "z x v u").Changes)
 		for i, e := range events {
-			require.Equal(r, []relay.State{relay.StateNew, relay.StateFailed, relay.StateDead, relay.StateUnknown}[i], e.State)
+			require.Equal(r, []event.State{event.StateNew, event.StateFailed, event.StateDead, event.StateUnknown}[i], e.State)
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -34,7 +34,7 @@ func (d *decoder) instant(ctx context.Context, c *column, value any) (time.Time,
 }
 
 // written implements cdc.Change.Written.
-func (d *decoder) written(ctx context.Context, e *relay.Event, row []any, logged time.Time) (updated time.Time, err error) {
+func (d *decoder) written(ctx context.Context, e *event.Event, row []any, logged time.Time) (updated time.Time, err error) {
 	if e.NotBefore.IsZero() {
 		return time.Time{}, nil
 	}

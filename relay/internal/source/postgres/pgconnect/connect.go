@@ -1,5 +1,5 @@
 // Package pgconnect connects to PostgreSQL. It parses database.url, finds the primary among its hosts, detects a pooler,
-// and turns a failed connection into a *relay.SetupError with a remedy. It knows nothing of tables.
+// and turns a failed connection into a *event.SetupError with a remedy. It knows nothing of tables.
 //
 // # Invariants
 //
@@ -22,7 +22,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // connectTimeout bounds one attempt to connect if the URL sets no connect_timeout.
@@ -42,7 +42,7 @@ type Probe struct {
 }
 
 // Open connects once. It refuses a server whose major version is below minVersion.
-func Open(ctx context.Context, o relay.StoreOptions, minVersion int) (*Probe, error) {
+func Open(ctx context.Context, o event.StoreOptions, minVersion int) (*Probe, error) {
 	config, err := newConfig(o)
 	if err != nil {
 		return nil, err
@@ -65,10 +65,10 @@ func Open(ctx context.Context, o relay.StoreOptions, minVersion int) (*Probe, er
 	return p, nil
 }
 
-func (p *Probe) inspect(ctx context.Context, o relay.StoreOptions, minVersion int) (err error) {
+func (p *Probe) inspect(ctx context.Context, o event.StoreOptions, minVersion int) (err error) {
 	conn, timeout := p.Conn.PgConn(), o.StatementTimeout
 	if olderThan(conn, minVersion) {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "server",
+		return &event.SetupError{Kind: event.SetupUsage, Thing: "server",
 			Reason: "PostgreSQL " + conn.ParameterStatus("server_version") + " is too old", Fix: fmt.Sprintf("use PostgreSQL %d or later", minVersion)}
 	}
 	limited, cancel := context.WithTimeout(ctx, timeout+Grace)
@@ -94,7 +94,7 @@ func olderThan(conn *pgconn.PgConn, major int) bool {
 	return err == nil && reported < major
 }
 
-func newConfig(o relay.StoreOptions) (*pgx.ConnConfig, error) {
+func newConfig(o event.StoreOptions) (*pgx.ConnConfig, error) {
 	config, err := parseURL(o.URL)
 	if err != nil {
 		return nil, err

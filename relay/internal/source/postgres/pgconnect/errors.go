@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
 )
@@ -29,7 +29,7 @@ func ExplainContext(ctx context.Context, url string, config *pgx.ConnConfig, err
 	return Explain(url, config, err)
 }
 
-// Explain turns a failure to connect into a *relay.SetupError with the cause and a remedy.
+// Explain turns a failure to connect into a *event.SetupError with the cause and a remedy.
 func Explain(url string, config *pgx.ConnConfig, err error) error {
 	if each := eachHostError(url, config, err); each != nil {
 		return each
@@ -53,7 +53,7 @@ func eachHostError(url string, config *pgx.ConnConfig, err error) error {
 			if strings.HasPrefix(attempt.Error(), addressOf(e)+" ") && !errors.Is(attempt, primary.ErrNotPrimary) &&
 				(!refusedTLS(attempt) || requiresTLS(config)) {
 				failure := hostError(url, config, addressOf(e), attempt)
-				if setup := relay.AsSetup(failure); setup != nil && errors.Is(attempt, pgconn.ErrStandbyConnection) {
+				if setup := event.AsSetup(failure); setup != nil && errors.Is(attempt, pgconn.ErrStandbyConnection) {
 					setup.Reason = "is a read-only replica"
 				}
 				failures = append(failures, failure)
@@ -68,7 +68,7 @@ func eachHostError(url string, config *pgx.ConnConfig, err error) error {
 }
 
 func hostError(url string, config *pgx.ConnConfig, host string, err error) error {
-	e := &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "PostgreSQL at " + host, Err: err}
+	e := &event.SetupError{Kind: event.SetupUnreachable, Thing: "PostgreSQL at " + host, Err: err}
 	var pg *pgconn.PgError
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError
@@ -81,12 +81,12 @@ func hostError(url string, config *pgx.ConnConfig, host string, err error) error
 	case errors.As(err, &pg):
 		serverRefusal(e, url, config, pg)
 	case isOtherProtocol(err):
-		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "the server is not PostgreSQL", "correct the host and port in database.url"
+		e.Kind, e.Reason, e.Fix = event.SetupUsage, "the server is not PostgreSQL", "correct the host and port in database.url"
 	case refusedTLS(err) && requiresTLS(config):
-		e.Kind, e.Reason = relay.SetupUsage, "the server does not support TLS, which database.url requires"
+		e.Kind, e.Reason = event.SetupUsage, "the server does not support TLS, which database.url requires"
 		e.Fix = "set ssl = on in the server's postgresql.conf\nor set sslmode=disable in database.url if the network is trusted"
 	case errors.As(err, &unknown), errors.As(err, &name), errors.As(err, &invalid), errors.As(err, &alert):
-		e.Kind, e.Reason = relay.SetupUsage, "TLS: "+tlsReason(err)
+		e.Kind, e.Reason = event.SetupUsage, "TLS: "+tlsReason(err)
 		e.Fix = "set sslrootcert=FILE in database.url to the server's CA, and use the host name in its certificate"
 	case errors.As(err, &dns):
 		e.Reason, e.Fix = fmt.Sprintf("cannot resolve host %q", dns.Name), "check the host in database.url"
@@ -136,11 +136,11 @@ func isSilent(err error) bool {
 }
 
 // onlyReplica keeps the kind SetupUnreachable, which the relay waits out, because this is normal during a failover.
-func onlyReplica(e *relay.SetupError) {
+func onlyReplica(e *event.SetupError) {
 	e.Reason, e.Fix = "only a read-only replica is reachable", "wait for the failover to finish\nor point database.url at the primary"
 }
 
-func serverRefusal(e *relay.SetupError, url string, config *pgx.ConnConfig, pg *pgconn.PgError) {
+func serverRefusal(e *event.SetupError, url string, config *pgx.ConnConfig, pg *pgconn.PgError) {
 	if translated := withServerCode(pg); translated != pg {
 		pg, e.Err = translated, translated // Callers go by the code, as when they wait for a rotated password.
 	} else if poolerRefusal(e, pg.Message) {
@@ -148,14 +148,14 @@ func serverRefusal(e *relay.SetupError, url string, config *pgx.ConnConfig, pg *
 	}
 	switch pg.Code {
 	case "28P01": // invalid_password
-		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("user %q was denied access: wrong user or password", config.User)
+		e.Kind, e.Reason = event.SetupPermission, fmt.Sprintf("user %q was denied access: wrong user or password", config.User)
 		e.Fix = dburl.LoginFix(url)
 		if config.Password == "" {
 			e.Reason = fmt.Sprintf("user %q was denied access: no password was given", config.User)
 			e.Fix = "set POSTRIDER_DATABASE_PASSWORD"
 		}
 	case "28000": // invalid_authorization_specification
-		e.Kind, e.Reason = relay.SetupPermission, pg.Message
+		e.Kind, e.Reason = event.SetupPermission, pg.Message
 		e.Fix = "add the user to the server's pg_hba.conf\nor correct the user in database.url"
 		if pg.Routine == "InitializeSessionUserId" { // pg_hba.conf has let the user in, but the role is missing or has NOLOGIN.
 			e.Fix = fmt.Sprintf("correct the user in database.url\nor create the role: CREATE ROLE %[1]s LOGIN\nor, if it exists, let it log in: ALTER ROLE %[1]s LOGIN",
@@ -166,9 +166,9 @@ func serverRefusal(e *relay.SetupError, url string, config *pgx.ConnConfig, pg *
 	case "42501": // insufficient_privilege
 		e.Reason, e.Fix = pg.Message, fmt.Sprintf("GRANT CONNECT ON DATABASE %s TO %s", outbox.Postgres.QuoteIdent(config.Database), outbox.Postgres.QuoteIdent(config.User))
 	case "3D000": // invalid_catalog_name
-		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, pg.Message, "correct the database name in database.url\nor create the database"
+		e.Kind, e.Reason, e.Fix = event.SetupNotFound, pg.Message, "correct the database name in database.url\nor create the database"
 	case "42704", "22023": // undefined_object, invalid_parameter_value: pgx sends unknown URL parameters as settings.
-		e.Kind, e.Reason, e.Fix = relay.SetupUsage, pg.Message, "correct or remove the query parameter in database.url"
+		e.Kind, e.Reason, e.Fix = event.SetupUsage, pg.Message, "correct or remove the query parameter in database.url"
 	case "0A000": // feature_not_supported: a replica refuses default_transaction_isolation = serializable.
 		onlyReplica(e)
 	case "53300": // too_many_connections

@@ -8,46 +8,46 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // A replica whose sessions would be SERIALIZABLE refuses the first statement.
 func TestExplain_WaitsOutAReplica(t *testing.T) {
 	t.Parallel()
-	config, err := newConfig(relay.StoreOptions{URL: "postgres://app@db/shop"})
+	config, err := newConfig(event.StoreOptions{URL: "postgres://app@db/shop"})
 	require.NoError(t, err)
-	setup := relay.AsSetup(Explain("", config, &pgconn.PgError{Code: "0A000", Message: "cannot use serializable mode in a hot standby"}))
-	require.Equal(t, relay.SetupUnreachable, setup.Kind)
+	setup := event.AsSetup(Explain("", config, &pgconn.PgError{Code: "0A000", Message: "cannot use serializable mode in a hot standby"}))
+	require.Equal(t, event.SetupUnreachable, setup.Kind)
 	require.Contains(t, setup.Error(), "read-only replica")
 }
 
 // The relay waits for a rotated password only if the error has PostgreSQL's code for a wrong one.
 func TestExplain_GivesAPoolersLoginFailureTheServersCode(t *testing.T) {
 	t.Parallel()
-	config, err := newConfig(relay.StoreOptions{URL: "postgres://app:pw@db/shop"})
+	config, err := newConfig(event.StoreOptions{URL: "postgres://app:pw@db/shop"})
 	require.NoError(t, err)
 	var pg *pgconn.PgError
 	require.ErrorAs(t, Explain("", config, &pgconn.PgError{Code: "08P01", Message: "SASL authentication failed"}), &pg)
 	require.Equal(t, "28P01", pg.Code)
 	busy := Explain("", config, &pgconn.PgError{Code: "08P01", Message: "no more connections allowed (max_client_conn)"})
-	require.Equal(t, relay.SetupUnreachable, relay.AsSetup(busy).Kind)
+	require.Equal(t, event.SetupUnreachable, event.AsSetup(busy).Kind)
 }
 
 func TestExplain_NamesTheClientCertificateThatTheServerRefuses(t *testing.T) {
 	t.Parallel()
-	config, err := newConfig(relay.StoreOptions{URL: "postgres://app@db/shop"})
+	config, err := newConfig(event.StoreOptions{URL: "postgres://app@db/shop"})
 	require.NoError(t, err)
 	for _, message := range []string{"connection requires a valid client certificate", `certificate authentication failed for user "app"`} {
-		require.Contains(t, relay.AsSetup(Explain("", config, &pgconn.PgError{Code: "28000", Message: message})).Fix, "sslcert and sslkey")
+		require.Contains(t, event.AsSetup(Explain("", config, &pgconn.PgError{Code: "28000", Message: message})).Fix, "sslcert and sslkey")
 	}
 	other := &pgconn.PgError{Code: "28000", Message: `no pg_hba.conf entry for host "::1", user "app", database "certificates", no encryption`}
-	require.Contains(t, relay.AsSetup(Explain("", config, other)).Fix, "pg_hba.conf")
+	require.Contains(t, event.AsSetup(Explain("", config, other)).Fix, "pg_hba.conf")
 }
 
 // Whoever pasted an example with sslmode=require would stop checking the server's certificate.
 func TestAnUnreadableCAIsNotAnsweredWithAWeakerSSLMode(t *testing.T) {
 	t.Parallel()
-	_, err := newConfig(relay.StoreOptions{URL: "postgres://app@db/shop?sslmode=verify-full&sslrootcert=" + t.TempDir() + "/ca.pem"})
+	_, err := newConfig(event.StoreOptions{URL: "postgres://app@db/shop?sslmode=verify-full&sslrootcert=" + t.TempDir() + "/ca.pem"})
 	require.ErrorContains(t, err, "sslrootcert")
 	require.NotContains(t, err.Error(), "sslmode=require")
 }
@@ -66,8 +66,8 @@ func TestAFaultyTLSFileIsToldFromAFaultyConnectionString(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Setenv("PGSSLROOTCERT", c.variable)
-			_, err := newConfig(relay.StoreOptions{URL: "postgres://app:hunter2@db/shop?" + c.query})
-			setup := relay.AsSetup(err)
+			_, err := newConfig(event.StoreOptions{URL: "postgres://app:hunter2@db/shop?" + c.query})
+			setup := event.AsSetup(err)
 			require.NotNil(t, setup)
 			require.Contains(t, setup.Reason, c.reason)
 			require.Contains(t, setup.Fix, c.fix)

@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // poolModeParam is the parameter of database.url that overrides the guess whether a session lasts. It is not sent to the server.
@@ -23,7 +23,7 @@ func takePoolMode(config *pgx.ConnConfig) (string, error) {
 	mode := config.RuntimeParams[poolModeParam]
 	delete(config.RuntimeParams, poolModeParam)
 	if mode != "" && mode != sessionMode && mode != transactionMode {
-		return "", &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: "pool_mode must be session or transaction",
+		return "", &event.SetupError{Kind: event.SetupUsage, Thing: "database.url", Reason: "pool_mode must be session or transaction",
 			Fix: "correct or remove that parameter"}
 	}
 	return mode, nil
@@ -48,7 +48,7 @@ func withServerCode(pg *pgconn.PgError) *pgconn.PgError {
 }
 
 // poolerRefusal explains the errors of PgBouncer's that PostgreSQL has no counterpart of. It reports whether it did.
-func poolerRefusal(e *relay.SetupError, message string) bool {
+func poolerRefusal(e *event.SetupError, message string) bool {
 	_, name, _ := strings.Cut(message, ": ")
 	name, _, _ = strings.Cut(name, "=")
 	switch {
@@ -63,6 +63,6 @@ func poolerRefusal(e *relay.SetupError, message string) bool {
 	default:
 		e.Reason, e.Fix = "the pooler does not accept the parameter "+name, "remove "+name+" from database.url\nor connect directly to PostgreSQL"
 	}
-	e.Kind = relay.SetupUsage
+	e.Kind = event.SetupUsage
 	return true
 }

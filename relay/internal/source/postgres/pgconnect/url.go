@@ -11,7 +11,7 @@ import (
 
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/internal/pgurl"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 )
 
@@ -22,13 +22,13 @@ func parseURL(raw string) (*pgx.ConnConfig, error) {
 		var err error
 		if text, _, err = dburl.Normalize(text); err != nil {
 			cause, remedy := diagnosis.Split(err)
-			return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: cause, Fix: remedy}
+			return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "database.url", Reason: cause, Fix: remedy}
 		}
 	}
 	isURL := strings.HasPrefix(text, "postgres://") || strings.HasPrefix(text, "postgresql://")
 	if isURL && !unambiguous(text) {
-		return nil, &relay.SetupError{
-			Kind: relay.SetupUsage, Thing: "database.url",
+		return nil, &event.SetupError{
+			Kind: event.SetupUsage, Thing: "database.url",
 			Reason: "is not a valid URL: special characters in the user or password must be percent-encoded",
 			Fix:    "write % as %25, @ as %40, / as %2F, # as %23, ? as %3F, : as %3A, > as %3E and so on",
 		}
@@ -41,8 +41,8 @@ var plainPath = regexp.MustCompile(`^(?:[A-Za-z]:)?[\pL\w./\\~][\pL\w./\\~ -]{0,
 
 // parseError explains an error of pgx.ParseConfig without its values, except for the path of a CA file.
 func parseError(err error) error {
-	e := &relay.SetupError{
-		Kind: relay.SetupUsage, Thing: "database.url", Reason: "is not a valid PostgreSQL connection string",
+	e := &event.SetupError{
+		Kind: event.SetupUsage, Thing: "database.url", Reason: "is not a valid PostgreSQL connection string",
 		Fix: "use postgres://user:password@host:5432/database?sslmode=verify-full, special characters percent-encoded",
 	}
 	cause := errors.Unwrap(err)

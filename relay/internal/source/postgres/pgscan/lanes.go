@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // LaneSet is an immutable set of lanes to read. The claim modes without lanes use nil, which has every key.
@@ -15,9 +15,9 @@ type LaneSet struct {
 	rawKey    func(string) string
 }
 
-// NewLaneSet returns the given lanes out of n, which relay.StoreOptions.OwnedLanes must have validated. rawKey converts
-// a key as the Source returns it to the bytes that relay.LaneOf hashes.
-func NewLaneSet(n int32, lanes []relay.OwnLane, rawKey func(string) string) *LaneSet {
+// NewLaneSet returns the given lanes out of n, which event.StoreOptions.OwnedLanes must have validated. rawKey converts
+// a key as the Source returns it to the bytes that event.LaneOf hashes.
+func NewLaneSet(n int32, lanes []event.OwnLane, rawKey func(string) string) *LaneSet {
 	s := &LaneSet{owned: make([]bool, n), positions: make(map[int32]string, len(lanes)), rawKey: rawKey}
 	for _, l := range lanes {
 		s.owned[l.Lane], s.positions[l.Lane] = true, l.Low
@@ -38,7 +38,7 @@ func (s *LaneSet) Filter() []bool {
 
 // Has reports whether the key is in an owned lane.
 func (s *LaneSet) Has(key string) bool {
-	return s == nil || s.owned[relay.LaneOf(s.rawKey(key), int32(len(s.owned)))]
+	return s == nil || s.owned[event.LaneOf(s.rawKey(key), int32(len(s.owned)))]
 }
 
 // Positions returns the positions at which the lanes begin, in any order.
@@ -46,10 +46,10 @@ func (s *LaneSet) Positions() []string { return slices.Collect(maps.Values(s.pos
 
 // Without returns the lanes that are not in before, or that began at another position there.
 func (s *LaneSet) Without(before *LaneSet) *LaneSet {
-	var lanes []relay.OwnLane
+	var lanes []event.OwnLane
 	for lane, low := range s.positions {
 		if was, had := before.positions[lane]; !had || was != low {
-			lanes = append(lanes, relay.OwnLane{Lane: lane, Low: low})
+			lanes = append(lanes, event.OwnLane{Lane: lane, Low: low})
 		}
 	}
 	return NewLaneSet(int32(len(s.owned)), lanes, s.rawKey)

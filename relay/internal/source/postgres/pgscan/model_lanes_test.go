@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // modelLaneCount puts the keys a, b and c of a modelDB into lanes of their own.
@@ -70,13 +70,13 @@ func (m *modelLanes) leave(key, low string) {
 			continue
 		}
 		if rapid.Bool().Draw(f.w.t, "sent at last") {
-			f.w.visible(ParseID(e.Row)).state = relay.StateSent
-			f.e.Settled([]relay.Outcome{{Row: e.Row, From: e.State, State: relay.StateSent}}, f.w.time())
+			f.w.visible(ParseID(e.Row)).state = event.StateSent
+			f.e.Settled([]event.Outcome{{Row: e.Row, From: e.State, State: event.StateSent}}, f.w.time())
 		}
 		f.free(e.Row)
 	}
-	f.blocked = slices.DeleteFunc(slices.Clone(f.blocked), func(b relay.Blocked) bool { return b.Key == key })
-	f.reopen = slices.DeleteFunc(slices.Clone(f.reopen), func(b relay.Blocked) bool { return b.Key == key })
+	f.blocked = slices.DeleteFunc(slices.Clone(f.blocked), func(b event.Blocked) bool { return b.Key == key })
+	f.reopen = slices.DeleteFunc(slices.Clone(f.reopen), func(b event.Blocked) bool { return b.Key == key })
 }
 
 // arrive takes a key's lane, of whose rows the other relay has sent the first so many, and closes its gate if
@@ -89,17 +89,17 @@ func (m *modelLanes) arrive(key string) {
 	failed := false
 	for id := int64(1); id <= int64(len(f.w.rows)); id++ {
 		r := f.w.visible(id)
-		if r == nil || r.key != key || r.state == relay.StateSent {
+		if r == nil || r.key != key || r.state == event.StateSent {
 			continue
 		}
 		if sends--; sends >= 0 && !failed {
-			r.state = relay.StateSent
+			r.state = event.StateSent
 			continue
 		}
 		delete(f.seen, id)
 		if blocks(r) && !failed {
 			failed = true
-			f.blocked = append(slices.Clone(f.blocked), relay.Blocked{Key: key, Head: RowID(id)})
+			f.blocked = append(slices.Clone(f.blocked), event.Blocked{Key: key, Head: RowID(id)})
 		}
 	}
 }
@@ -107,13 +107,13 @@ func (m *modelLanes) arrive(key string) {
 // tell does what Store.Own does.
 func (m *modelLanes) tell(added []string, low string) {
 	f := m.f
-	var own []relay.OwnLane
+	var own []event.OwnLane
 	for _, key := range m.keys {
 		if m.mine[key] {
-			own = append(own, relay.OwnLane{Lane: relay.LaneOf(key, modelLaneCount)})
+			own = append(own, event.OwnLane{Lane: event.LaneOf(key, modelLaneCount)})
 		}
 	}
-	o := relay.StoreOptions{Claim: relay.ClaimLanes, Lanes: modelLaneCount}
+	o := event.StoreOptions{Claim: event.ClaimLanes, Lanes: modelLaneCount}
 	if _, err := o.OwnedLanes(own); err != nil {
 		f.w.t.Fatalf("lanes: %v", err)
 	}
@@ -165,7 +165,7 @@ func (m *modelLanes) check() {
 	for id := int64(1); id < low; id++ {
 		r := m.f.w.rows[id-1]
 		open := r != nil && !r.tx.gone
-		if open && r.state == relay.StateNew && m.mine[r.key] && (first[r.key] == 0 || id < first[r.key]) {
+		if open && r.state == event.StateNew && m.mine[r.key] && (first[r.key] == 0 || id < first[r.key]) {
 			m.f.w.t.Fatalf("low is %d, but for %v, and row %d of %s is new", low, waits, id, r.key)
 		}
 	}

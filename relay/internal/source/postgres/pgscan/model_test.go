@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // modelDB is a database in miniature. Its transactions allocate ids, write, prepare, roll back, or commit in two steps:
@@ -33,7 +33,7 @@ type modelRow struct {
 	id    int64
 	key   string
 	tx    *modelTx
-	state relay.State
+	state event.State
 }
 
 type modelTx struct {
@@ -73,7 +73,7 @@ func (w *modelDB) draw(tx *modelTx, key string) {
 		w.xid++
 		tx.xid = w.xid
 	}
-	w.rows[id-1] = &modelRow{id: id, key: key, tx: tx, state: relay.StateNew}
+	w.rows[id-1] = &modelRow{id: id, key: key, tx: tx, state: event.StateNew}
 }
 
 func (w *modelDB) unlock(tx *modelTx) {
@@ -133,11 +133,11 @@ func (w *modelDB) markDead() {
 	key := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(w.t, "judged")
 	for id := int64(1); id <= int64(len(w.rows)); id++ {
 		r := w.visible(id)
-		if r == nil || r.key != key || r.state == relay.StateSent {
+		if r == nil || r.key != key || r.state == event.StateSent {
 			continue
 		}
-		if r.state == relay.StateNew {
-			r.state = relay.StateDead
+		if r.state == event.StateNew {
+			r.state = event.StateDead
 			w.trace("%d of %s is DEAD", id, key)
 		}
 		return
@@ -185,11 +185,11 @@ func (w *modelDB) visible(id int64) *modelRow {
 
 func (w *modelDB) record(r *modelRow) Row {
 	rec := Row{ID: r.id, State: r.state, Key: &r.key, Size: 10}
-	rec.Event = &relay.Event{Row: RowID(r.id), ID: fmt.Sprint(r.id), Key: &r.key, State: r.state}
+	rec.Event = &event.Event{Row: RowID(r.id), ID: fmt.Sprint(r.id), Key: &r.key, State: r.state}
 	switch r.state {
-	case relay.StateNew, relay.StateFailed:
+	case event.StateNew, event.StateFailed:
 		rec.Kind = KindDue
-	case relay.StateDead:
+	case event.StateDead:
 		rec.Kind = KindBlocking
 	}
 	return rec
@@ -218,13 +218,13 @@ func (w *modelDB) limited(recs []Row, limit int) []Row {
 	return recs
 }
 
-func isNew(r *modelRow) bool { return r.state == relay.StateNew }
+func isNew(r *modelRow) bool { return r.state == event.StateNew }
 
-func blocks(r *modelRow) bool { return r.state == relay.StateFailed || r.state == relay.StateDead }
+func blocks(r *modelRow) bool { return r.state == event.StateFailed || r.state == event.StateDead }
 
 // inLanes says whether the row is of the lanes that a request names.
 func inLanes(lanes []bool, r *modelRow) bool {
-	return lanes == nil || lanes[relay.LaneOf(r.key, int32(len(lanes)))]
+	return lanes == nil || lanes[event.LaneOf(r.key, int32(len(lanes)))]
 }
 
 // others makes rows of other lanes nobody's.
@@ -249,7 +249,7 @@ func (w *modelDB) Read(_ context.Context, q Request) (a Response, err error) {
 	if q.Due != nil {
 		failed := func(r *modelRow) bool {
 			may := !q.Due.Exact || !slices.Contains(q.Due.Busy, r.id) && (!slices.Contains(q.Due.Blocked, r.key) || slices.Contains(q.Due.Heads, r.id))
-			return r.state == relay.StateFailed && inLanes(q.Lanes, r) && may
+			return r.state == event.StateFailed && inLanes(q.Lanes, r) && may
 		}
 		a.Due = w.limited(w.scan(1, int64(len(w.rows)), q.Due.Page, failed), q.Limit)
 		a.DueFull = len(a.Due) == q.Due.Page
@@ -349,12 +349,12 @@ func (w *modelDB) Claim(_ context.Context, picks []Row, limit int, _ int64) (got
 	w.churn()
 	for _, p := range picks {
 		r := w.visible(p.ID)
-		if r == nil || r.state != relay.StateNew && r.state != relay.StateFailed || len(got) == limit || !w.quiet && rapid.IntRange(0, 5).Draw(w.t, "locked") == 0 {
+		if r == nil || r.state != event.StateNew && r.state != event.StateFailed || len(got) == limit || !w.quiet && rapid.IntRange(0, 5).Draw(w.t, "locked") == 0 {
 			continue
 		}
-		r.state = relay.StateSending
+		r.state = event.StateSending
 		rec := w.record(r)
-		rec.Event.State, rec.State = relay.StateSending, relay.StateNew
+		rec.Event.State, rec.State = event.StateSending, event.StateNew
 		got = append(got, rec)
 	}
 	return got, nil

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Start is where a scan begins.
@@ -86,7 +86,7 @@ func formatPosition(low int64, blocked []int64) string {
 // ParsePosition reverses Scanner.Position. It returns 0, the start of the table, for any other text.
 func ParsePosition(text string) (low int64, blocked []int64) {
 	first, rest, more := strings.Cut(text, ",")
-	low = ParseID(relay.RowID(first))
+	low = ParseID(event.RowID(first))
 	for more {
 		var part string
 		part, rest, more = strings.Cut(rest, ",")
@@ -111,7 +111,7 @@ func (s *Scanner) Watch(ids Spans, holders []string) {
 }
 
 // Reread has the next Fetch read rows that were set aside.
-func (s *Scanner) Reread(rows []relay.RowID) {
+func (s *Scanner) Reread(rows []event.RowID) {
 	if len(rows) == 0 {
 		return
 	}

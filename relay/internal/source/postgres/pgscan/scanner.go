@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/table/keyhold"
 )
@@ -81,12 +81,12 @@ func New(source Source, o Options) *Scanner {
 
 // blockedKeys caches the blocked keys of the last Fetch, because they seldom change.
 type blockedKeys struct {
-	list  []relay.Blocked
+	list  []event.Blocked
 	heads map[string]int64
 	keys  []string // These are the first filterKeys.
 }
 
-func (g *blockedKeys) update(list []relay.Blocked) {
+func (g *blockedKeys) update(list []event.Blocked) {
 	if g.heads != nil && slices.Equal(g.list, list) {
 		return
 	}
@@ -101,15 +101,15 @@ func (g *blockedKeys) update(list []relay.Blocked) {
 	}
 }
 
-// Fetch returns the next events, as relay.Store.Fetch specifies. now is the caller's estimate of the database's clock.
-func (s *Scanner) Fetch(ctx context.Context, f relay.Fetch, now time.Time) (relay.Fetched, error) {
+// Fetch returns the next events, as event.Store.Fetch specifies. now is the caller's estimate of the database's clock.
+func (s *Scanner) Fetch(ctx context.Context, f event.Fetch, now time.Time) (event.Fetched, error) {
 	busy := ParseIDs(f.Busy)
 	given, began := f, time.Now()
 	f = s.opts.Holds.Begin(f)
 	t, first := s.plan(f, busy, now)
 	got, err := s.source.Read(ctx, first)
 	if err != nil {
-		return relay.Fetched{}, err
+		return event.Fetched{}, err
 	}
 	if s.noteScheduled(first, got) {
 		return s.Fetch(ctx, given, now)
@@ -118,7 +118,7 @@ func (s *Scanner) Fetch(ctx context.Context, f relay.Fetch, now time.Time) (rela
 	var more Response
 	if len(second.Lookup) > 0 {
 		if more, err = s.source.Read(ctx, second); err != nil {
-			return relay.Fetched{}, err
+			return event.Fetched{}, err
 		}
 	}
 	first.took = time.Since(began)
@@ -127,7 +127,7 @@ func (s *Scanner) Fetch(ctx context.Context, f relay.Fetch, now time.Time) (rela
 	if s.opts.Claims && len(c.picks) > 0 {
 		claimed, err := s.source.Claim(ctx, c.picks, f.Limit, f.MaxBytes)
 		if err != nil {
-			return relay.Fetched{}, err
+			return event.Fetched{}, err
 		}
 		c.claimed(claimed)
 	}
@@ -135,7 +135,7 @@ func (s *Scanner) Fetch(ctx context.Context, f relay.Fetch, now time.Time) (rela
 }
 
 // plan updates the tracker with the caller's busy rows and blocked keys, and returns the first request.
-func (s *Scanner) plan(f relay.Fetch, busy []int64, now time.Time) (*tracker, Request) {
+func (s *Scanner) plan(f event.Fetch, busy []int64, now time.Time) (*tracker, Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.tracker
@@ -202,7 +202,7 @@ func (s *Scanner) dueQuery(busy []int64, now time.Time) *DueQuery {
 	return req
 }
 
-func allKeys(list []relay.Blocked) []string {
+func allKeys(list []event.Blocked) []string {
 	keys := make([]string, len(list))
 	for i := range list {
 		keys[i] = list[i].Key
@@ -261,7 +261,7 @@ func covered(r Request, got Response) Spans {
 }
 
 // commit applies a selection to the tracker and builds the result.
-func (s *Scanner) commit(t *tracker, c *selection) relay.Fetched {
+func (s *Scanner) commit(t *tracker, c *selection) event.Fetched {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.startupDone {
@@ -278,7 +278,7 @@ func (s *Scanner) commit(t *tracker, c *selection) relay.Fetched {
 		if s.opts.TrackDelays {
 			t.delay(r.ID, c.now.Add(r.Wait))
 		}
-		if r.State == relay.StateNew {
+		if r.State == event.StateNew {
 			s.lastShort = schedule.Latest(s.lastShort, c.now.Add(r.Wait))
 		}
 	}
@@ -302,13 +302,13 @@ func (s *Scanner) commit(t *tracker, c *selection) relay.Fetched {
 	t.cursor = c.cursor
 	t.addGaps(c.holders, c.fresh)
 	sortPicks(c.picks)
-	got := relay.Fetched{More: c.more, Events: make([]*relay.Event, 0, len(c.picks))}
+	got := event.Fetched{More: c.more, Events: make([]*event.Event, 0, len(c.picks))}
 	for i := range c.picks {
 		r := &c.picks[i]
 		if !s.opts.Claims {
-			t.inFlight[r.ID] = returned{attempts: int32(r.Event.RetryCount), retry: r.retry && r.State != relay.StateNew || !r.Due.IsZero()}
+			t.inFlight[r.ID] = returned{attempts: int32(r.Event.RetryCount), retry: r.retry && r.State != event.StateNew || !r.Due.IsZero()}
 		}
-		if s.opts.Claims && r.State == relay.StateSending {
+		if s.opts.Claims && r.State == event.StateSending {
 			got.Reclaimed++
 		}
 		if !r.Due.IsZero() {
@@ -318,10 +318,10 @@ func (s *Scanner) commit(t *tracker, c *selection) relay.Fetched {
 	}
 	for _, r := range c.blockers {
 		state := r.State
-		if state == relay.StateNew { // Statements have no state code for DEAD.
-			state = relay.StateDead
+		if state == event.StateNew { // Statements have no state code for DEAD.
+			state = event.StateDead
 		}
-		got.Doubts = append(got.Doubts, relay.Doubt{Row: RowID(r.ID), Key: *r.Key, State: state})
+		got.Doubts = append(got.Doubts, event.Doubt{Row: RowID(r.ID), Key: *r.Key, State: state})
 	}
 	s.skipForward, s.oversize, s.window = !c.readyDone, c.oversize, c.window
 	if c.tooManyDue {
@@ -331,20 +331,20 @@ func (s *Scanner) commit(t *tracker, c *selection) relay.Fetched {
 }
 
 // Settled records outcomes that are in the table. Rows that were released unsent will be read again.
-func (s *Scanner) Settled(outs []relay.Outcome, now time.Time) {
+func (s *Scanner) Settled(outs []event.Outcome, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var back []int64
 	for i := range outs {
 		id := ParseID(outs[i].Row)
-		if outs[i].State == relay.StateFailed && s.opts.TrackDelays {
+		if outs[i].State == event.StateFailed && s.opts.TrackDelays {
 			s.tracker.delay(id, now.Add(outs[i].RetryAfter))
 		}
 		switch {
-		case outs[i].State != relay.StateNew && !s.opts.Claims:
+		case outs[i].State != event.StateNew && !s.opts.Claims:
 			s.tracker.settled[id] = s.tracker.inFlight[id]
 			delete(s.tracker.inFlight, id)
-		case outs[i].State == relay.StateNew && s.opts.Claims && id <= s.tracker.cursor:
+		case outs[i].State == event.StateNew && s.opts.Claims && id <= s.tracker.cursor:
 			back = append(back, id) // Without claims it stays in flight until it is no longer busy.
 		}
 	}

@@ -8,23 +8,23 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // modelRelay is the Scanner's caller. It keeps the busy rows and blocked keys, and checks every result.
 type modelRelay struct {
 	w       *modelDB
 	e       *Scanner
-	busy    []*relay.Event
-	blocked []relay.Blocked
-	reopen  []relay.Blocked
+	busy    []*event.Event
+	blocked []event.Blocked
+	reopen  []event.Blocked
 	first   map[string]int64 // last id of a key that came for the first time
 	seen    map[int64]bool
 	ordered bool
 	lanes   *modelLanes // nil with other claim modes
 }
 
-func (f *modelRelay) headOf(key string) (relay.RowID, bool) {
+func (f *modelRelay) headOf(key string) (event.RowID, bool) {
 	for _, b := range f.blocked {
 		if b.Key == key {
 			return b.Head, true
@@ -33,13 +33,13 @@ func (f *modelRelay) headOf(key string) (relay.RowID, bool) {
 	return "", false
 }
 
-func (f *modelRelay) fetch(limit int) relay.Fetched {
-	req := relay.Fetch{Limit: limit, MaxBytes: 1 << 20, Blocked: f.blocked, Reopened: f.reopen}
+func (f *modelRelay) fetch(limit int) event.Fetched {
+	req := event.Fetch{Limit: limit, MaxBytes: 1 << 20, Blocked: f.blocked, Reopened: f.reopen}
 	for _, e := range f.busy {
 		req.Busy = append(req.Busy, e.Row)
 	}
 	if f.lanes != nil && f.e.View().Lanes.Empty() {
-		return relay.Fetched{}
+		return event.Fetched{}
 	}
 	dead := f.dead()
 	got, err := f.e.Fetch(f.w.t.Context(), req, time.Unix(1, 0))
@@ -58,7 +58,7 @@ func (f *modelRelay) fetch(limit int) relay.Fetched {
 		if r == nil {
 			f.w.t.Fatalf("phantom: row %d", id)
 		}
-		if slices.ContainsFunc(f.busy, func(b *relay.Event) bool { return b.Row == e.Row }) {
+		if slices.ContainsFunc(f.busy, func(b *event.Event) bool { return b.Row == e.Row }) {
 			f.w.t.Fatalf("row %d came while busy", id)
 		}
 		if !f.e.View().Lanes.Has(r.key) {
@@ -96,7 +96,7 @@ func (f *modelRelay) dead() map[string][]int64 {
 	dead := map[string][]int64{}
 	for id := int64(1); id <= int64(len(f.w.rows)); id++ {
 		r := f.w.visible(id)
-		if r != nil && r.state == relay.StateDead && !slices.ContainsFunc(f.busy, func(b *relay.Event) bool { return b.Row == RowID(id) }) {
+		if r != nil && r.state == event.StateDead && !slices.ContainsFunc(f.busy, func(b *event.Event) bool { return b.Row == RowID(id) }) {
 			dead[r.key] = append(dead[r.key], id)
 		}
 	}
@@ -108,28 +108,28 @@ func (f *modelRelay) load(mine func(key string) bool) {
 	dead := f.dead()
 	for _, key := range slices.Sorted(maps.Keys(dead)) {
 		if _, closed := f.headOf(key); mine(key) && !closed {
-			f.blocked = append(slices.Clone(f.blocked), relay.Blocked{Key: key, Head: RowID(dead[key][0])})
+			f.blocked = append(slices.Clone(f.blocked), event.Blocked{Key: key, Head: RowID(dead[key][0])})
 		}
 	}
 }
 
-func (f *modelRelay) head(key string) relay.RowID {
+func (f *modelRelay) head(key string) event.RowID {
 	head, _ := f.headOf(key)
 	return head
 }
 
 // block blocks the keys that a Fetch has reported.
-func (f *modelRelay) block(ds []relay.Doubt) map[string]bool {
+func (f *modelRelay) block(ds []event.Doubt) map[string]bool {
 	told := map[string]bool{}
 	for _, d := range ds {
 		if _, closed := f.headOf(d.Key); closed && !told[d.Key] {
 			f.w.t.Fatalf("told of row %s of the closed key %s", d.Row, d.Key)
 		}
-		if slices.ContainsFunc(f.busy, func(b *relay.Event) bool { return b.Row == d.Row }) {
+		if slices.ContainsFunc(f.busy, func(b *event.Event) bool { return b.Row == d.Row }) {
 			f.w.t.Fatalf("told of row %s, which is busy", d.Row)
 		}
 		if !told[d.Key] {
-			f.blocked = append(slices.Clone(f.blocked), relay.Blocked{Key: d.Key, Head: d.Row})
+			f.blocked = append(slices.Clone(f.blocked), event.Blocked{Key: d.Key, Head: d.Row})
 			told[d.Key] = true
 		}
 	}
@@ -139,8 +139,8 @@ func (f *modelRelay) block(ds []relay.Doubt) map[string]bool {
 // revive retries a dead head, as an operator would.
 func (f *modelRelay) revive() {
 	for _, b := range f.blocked {
-		if r := f.w.visible(ParseID(b.Head)); r != nil && r.state == relay.StateDead {
-			r.state = relay.StateFailed
+		if r := f.w.visible(ParseID(b.Head)); r != nil && r.state == event.StateDead {
+			r.state = event.StateFailed
 			return
 		}
 	}
@@ -160,13 +160,13 @@ func (f *modelRelay) act() {
 	head, closed := f.headOf(*e.Key)
 	switch n := rapid.IntRange(0, 5).Draw(f.w.t, "act"); {
 	case n <= 2:
-		f.mark(e, relay.StateSent)
+		f.mark(e, event.StateSent)
 		if closed && head == e.Row {
 			f.open(*e.Key)
 		}
 	case n == 3 && !closed:
-		f.blocked = append(slices.Clone(f.blocked), relay.Blocked{Key: *e.Key, Head: e.Row})
-		f.mark(e, relay.StateFailed)
+		f.blocked = append(slices.Clone(f.blocked), event.Blocked{Key: *e.Key, Head: e.Row})
+		f.mark(e, event.StateFailed)
 		f.handBack(*e.Key)
 	case n == 4 && !closed:
 		f.handBack(*e.Key)
@@ -177,17 +177,17 @@ func (f *modelRelay) act() {
 
 func (f *modelRelay) open(key string) {
 	head, _ := f.headOf(key)
-	f.blocked = slices.DeleteFunc(slices.Clone(f.blocked), func(b relay.Blocked) bool { return b.Key == key })
-	f.reopen = append(f.reopen, relay.Blocked{Key: key, Head: head})
+	f.blocked = slices.DeleteFunc(slices.Clone(f.blocked), func(b event.Blocked) bool { return b.Key == key })
+	f.reopen = append(f.reopen, event.Blocked{Key: key, Head: head})
 }
 
-func (f *modelRelay) free(row relay.RowID) {
-	f.busy = slices.DeleteFunc(f.busy, func(b *relay.Event) bool { return b.Row == row })
+func (f *modelRelay) free(row event.RowID) {
+	f.busy = slices.DeleteFunc(f.busy, func(b *event.Event) bool { return b.Row == row })
 }
 
-func (f *modelRelay) mark(e *relay.Event, s relay.State) {
+func (f *modelRelay) mark(e *event.Event, s event.State) {
 	f.w.visible(ParseID(e.Row)).state = s
-	f.e.Settled([]relay.Outcome{{Row: e.Row, From: e.State, State: s}}, time.Unix(1, 0))
+	f.e.Settled([]event.Outcome{{Row: e.Row, From: e.State, State: s}}, time.Unix(1, 0))
 	if rapid.Bool().Draw(f.w.t, "late") {
 		f.fetch(3) // the relay's reader does not know of the mark yet
 	}
@@ -201,15 +201,15 @@ func (f *modelRelay) handBack(key string) {
 			continue
 		}
 		if f.e.opts.Claims {
-			f.w.visible(ParseID(e.Row)).state = relay.StateNew
-			f.e.Settled([]relay.Outcome{{Row: e.Row, State: relay.StateNew}}, time.Unix(1, 0))
+			f.w.visible(ParseID(e.Row)).state = event.StateNew
+			f.e.Settled([]event.Outcome{{Row: e.Row, State: event.StateNew}}, time.Unix(1, 0))
 			if rapid.Bool().Draw(f.w.t, "late") {
 				f.fetch(3)
 			}
 		}
 		f.free(e.Row)
 		if _, closed := f.headOf(key); !closed {
-			f.reopen = append(f.reopen, relay.Blocked{Key: key, Head: e.Row})
+			f.reopen = append(f.reopen, event.Blocked{Key: key, Head: e.Row})
 		}
 	}
 }
@@ -218,8 +218,8 @@ func (f *modelRelay) handBack(key string) {
 func (f *modelRelay) settleAll() {
 	for len(f.busy) > 0 {
 		e := f.busy[0]
-		f.w.visible(ParseID(e.Row)).state = relay.StateSent
-		f.e.Settled([]relay.Outcome{{Row: e.Row, State: relay.StateSent}}, time.Unix(1, 0))
+		f.w.visible(ParseID(e.Row)).state = event.StateSent
+		f.e.Settled([]event.Outcome{{Row: e.Row, State: event.StateSent}}, time.Unix(1, 0))
 		f.free(e.Row)
 		if head, closed := f.headOf(*e.Key); closed && head == e.Row {
 			f.open(*e.Key)
@@ -234,7 +234,7 @@ func lateStart(e *Scanner, w *modelDB) {
 	}
 	for id := int64(1); id <= int64(len(w.rows)); id++ {
 		if r := w.visible(id); r != nil && rapid.Bool().Draw(w.t, "settled") {
-			r.state = relay.StateSent
+			r.state = event.StateSent
 		}
 	}
 	cursor, early := w.lowestNew(nil)
@@ -289,7 +289,7 @@ func runModel(t *rapid.T, change func(*Scanner, *modelDB)) {
 		}
 	}
 	for id := int64(1); id <= int64(len(w.rows)); id++ {
-		if r := w.visible(id); r != nil && r.state != relay.StateSent {
+		if r := w.visible(id); r != nil && r.state != event.StateSent {
 			t.Fatalf("lost: row %d is %s; cursor %d, ready %v, gaps %v, replay %v, passed %v, out %v", id, r.state,
 				e.tracker.cursor, e.tracker.ready, e.tracker.gaps, e.tracker.replay, e.tracker.skipped, e.tracker.inFlight)
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 )
 
@@ -36,7 +36,7 @@ const earlyMargin = 5 * time.Second
 
 // earlyQuery looks for rows whose time an operator or a service has brought forward, and for those that the tracker had no room
 // for. It is nil while none can be waiting.
-func (s *Scanner) earlyQuery(f relay.Fetch, busy []int64) *EarlyQuery {
+func (s *Scanner) earlyQuery(f event.Fetch, busy []int64) *EarlyQuery {
 	if !s.opts.FindEarly || s.nextScheduled.Equal(never) && !s.earlyRead.Before(s.lastShort) {
 		s.lastShort = time.Time{}
 		return nil

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // script is a Source with prepared responses. A lookup returns only the rows that were asked for.
@@ -32,7 +32,7 @@ func (s *script) Claim(context.Context, []Row, int, int64) ([]Row, error) { retu
 func TestFetch_RereadsAGapFilledJustAfterItsLookup(t *testing.T) {
 	t.Parallel()
 	due := func(id int64) Row {
-		return Row{ID: id, Kind: KindDue, Size: 10, Event: &relay.Event{Row: RowID(id)}}
+		return Row{ID: id, Kind: KindDue, Size: 10, Event: &event.Event{Row: RowID(id)}}
 	}
 	held := func(names ...string) *Locks {
 		v := &Locks{snapshot: snapshot{xmax: 1}}
@@ -68,15 +68,15 @@ func TestFetch_RereadsAGapFilledJustAfterItsLookup(t *testing.T) {
 			s := &script{T: t, answers: append(c.before, Response{LocksAfter: held(), ForwardEnd: true}, Response{Lookup: []Row{due(11)}})}
 			e := &Scanner{source: s, limits: defaultLimits, tracker: newTracker(10)}
 			c.gap(e.tracker)
-			var came []relay.RowID
+			var came []event.RowID
 			for range 2 {
-				got, err := e.Fetch(t.Context(), relay.Fetch{Limit: 10, MaxBytes: 1 << 20, Busy: came}, time.Unix(1, 0))
+				got, err := e.Fetch(t.Context(), event.Fetch{Limit: 10, MaxBytes: 1 << 20, Busy: came}, time.Unix(1, 0))
 				require.NoError(t, err)
 				for _, ev := range got.Events {
 					came = append(came, ev.Row)
 				}
 			}
-			require.Contains(t, came, relay.RowID("11"))
+			require.Contains(t, came, event.RowID("11"))
 		})
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 )
 
@@ -51,7 +51,7 @@ type selection struct {
 
 // selectRows fills a batch in this order: all rows that are ready below the cursor; a share for retries and one for
 // reopened keys, so that neither starves the rest; new events; and more retries if there is room.
-func (s *Scanner) selectRows(t *tracker, f relay.Fetch, busy []int64, first Request, got Response, second Request, more Response) *selection {
+func (s *Scanner) selectRows(t *tracker, f event.Fetch, busy []int64, first Request, got Response, second Request, more Response) *selection {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := &selection{
@@ -177,7 +177,7 @@ func (c *selection) eligible(r Row) bool {
 		return true
 	}
 	head, blocked := c.heads[*r.Key]
-	return !blocked || head == r.ID && r.State != relay.StateNew
+	return !blocked || head == r.ID && r.State != event.StateNew
 }
 
 func (c *selection) isHead(r Row) bool {
@@ -215,7 +215,7 @@ func (c *selection) screen(r Row) (candidate bool) {
 		c.unindexed = append(c.unindexed, r)
 		return false
 	case r.Kind == KindScheduled:
-		if c.scheduled = append(c.scheduled, r); r.State == relay.StateFailed {
+		if c.scheduled = append(c.scheduled, r); r.State == event.StateFailed {
 			c.addBlocker(r)
 		}
 		return false
@@ -273,7 +273,7 @@ func (c *selection) keepReady(rs []Row) {
 // keepBusy remembers new rows that the cursor passed because an earlier row with the same id is still busy.
 func (c *selection) keepBusy(forward []Row) {
 	for _, r := range forward {
-		if r.ID <= c.cursor && r.Kind != KindOther && r.Kind != KindByDueTime && r.State == relay.StateNew && c.isBusy(r.ID) {
+		if r.ID <= c.cursor && r.Kind != KindOther && r.Kind != KindByDueTime && r.State == event.StateNew && c.isBusy(r.ID) {
 			c.keep = c.keep.union(Spans{{r.ID, r.ID}})
 		}
 	}

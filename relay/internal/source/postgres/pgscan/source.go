@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Source is the database, as a Scanner needs it.
@@ -43,7 +43,7 @@ func (k Kind) Condition(alias string) string { return fmt.Sprintf("%s.kind = %d"
 type Row struct {
 	ID       int64
 	Kind     Kind
-	State    relay.State // It is set for due rows.
+	State    event.State // It is set for due rows.
 	Key      *string
 	Wait     time.Duration // It is the time until the row is due.
 	Due      time.Time     // A ScheduledQuery sets it.
@@ -52,7 +52,7 @@ type Row struct {
 	retry    bool         // The retry index found the row.
 	SetAside bool         // Source.Claim sets it on a pick whose claim failed and is retried later.
 	late     bool         // The second request found the row.
-	Event    *relay.Event // It is set for KindDue, if the statement was asked for content.
+	Event    *event.Event // It is set for KindDue, if the statement was asked for content.
 }
 
 // Request is the queries of one round trip. They must run in the order of the fields, each in a snapshot that is no
@@ -162,7 +162,7 @@ type Response struct {
 }
 
 // ParseID reverses RowID. It returns 0 for any other text.
-func ParseID(r relay.RowID) int64 {
+func ParseID(r event.RowID) int64 {
 	id, err := strconv.ParseInt(string(r), 10, 64)
 	if err != nil {
 		return 0
@@ -171,10 +171,10 @@ func ParseID(r relay.RowID) int64 {
 }
 
 // RowID returns the relay's name for a row.
-func RowID(id int64) relay.RowID { return relay.RowID(strconv.FormatInt(id, 10)) }
+func RowID(id int64) event.RowID { return event.RowID(strconv.FormatInt(id, 10)) }
 
 // ParseIDs returns the ids of rows in ascending order.
-func ParseIDs(rs []relay.RowID) []int64 {
+func ParseIDs(rs []event.RowID) []int64 {
 	ids := make([]int64, len(rs))
 	for i, r := range rs {
 		ids[i] = ParseID(r)

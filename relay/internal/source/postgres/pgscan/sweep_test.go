@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestSweep_DoesNotCountRowsThatTheNextReadWouldFind(t *testing.T) {
@@ -32,9 +32,9 @@ func TestSweep_DoesNotCountAScheduledRowThatWasBroughtForward(t *testing.T) {
 func TestSweep_IsDiscardedIfTheLanesHaveChanged(t *testing.T) {
 	t.Parallel()
 	e := &Scanner{tracker: newTracker(100)}
-	e.lanes = NewLaneSet(modelLaneCount, []relay.OwnLane{{Lane: 0}, {Lane: 1}}, plainKey)
+	e.lanes = NewLaneSet(modelLaneCount, []event.OwnLane{{Lane: 0}, {Lane: 1}}, plainKey)
 	began := e.View()
-	fewer := NewLaneSet(modelLaneCount, []relay.OwnLane{{Lane: 0}}, plainKey)
+	fewer := NewLaneSet(modelLaneCount, []event.OwnLane{{Lane: 0}}, plainKey)
 	e.Revoke(fewer)
 	e.Recover([]Row{{ID: 7}}, began)
 	require.Empty(t, e.tracker.ready)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -15,10 +15,10 @@ type Access struct {
 	Config  *pgx.ConnConfig
 	Charset *Charset
 	Pooled  bool // the connection goes through a pooler
-	// Explain turns a failure to connect into a *relay.SetupError.
+	// Explain turns a failure to connect into a *event.SetupError.
 	Explain func(context.Context, error) error
 	// Describe checks a table's columns. Unlike the store, it needs no ordered id, status or write privilege.
-	Describe func(context.Context, *pgx.Conn, relay.Table) (*Table, error)
+	Describe func(context.Context, *pgx.Conn, event.Table) (*Table, error)
 }
 
 // Table is an outbox table as the catalog describes it.

@@ -5,12 +5,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 func (r *rig) tryInit() error {
-	_, err := r.log().Init(r.ctx, func([]*relay.Event) error { return nil })
+	_, err := r.log().Init(r.ctx, func([]*event.Event) error { return nil })
 	return err
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 )
@@ -100,7 +100,7 @@ const anyFile = "......"
 // the stored one. The gap's At is the layout that it was found in.
 func (l *walLog) checkLayout(ctx context.Context, s *state, stored string) (string, error) {
 	now, err := l.layout(ctx, s.tableOID)
-	incomplete := relay.AsSetup(s.checkComplete())
+	incomplete := event.AsSetup(s.checkComplete())
 	if err != nil || incomplete == nil && now.String() == stored {
 		return stored, err
 	}

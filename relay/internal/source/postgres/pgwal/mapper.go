@@ -13,7 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -102,7 +102,7 @@ func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) 
 		return ""
 	}})
 	if err != nil {
-		if setup := relay.AsSetup(err); setup != nil {
+		if setup := event.AsSetup(err); setup != nil {
 			setup.Reason += " at this point in the WAL"
 			setup.Fix = `in outbox.columns, write a renamed column as "new|old", and an added or dropped one as "name?"`
 		}
@@ -132,7 +132,7 @@ func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) 
 
 // event copies what it needs from row. It returns nil for a row that is already sent or discarded, such as one
 // restored from an archive. now is by the server's clock.
-func (m *mapper) event(ctx context.Context, row [][]byte, written, now time.Time) (_ *relay.Event, err error) {
+func (m *mapper) event(ctx context.Context, row [][]byte, written, now time.Time) (_ *event.Event, err error) {
 	if len(row) != m.width {
 		return nil, fmt.Errorf("a row has %d columns, expected %d", len(row), m.width)
 	}
@@ -144,12 +144,12 @@ func (m *mapper) event(ctx context.Context, row [][]byte, written, now time.Time
 			m.values[i] = m.charset.Decode(m.values[i])
 		}
 	}
-	e := new(relay.Event)
+	e := new(event.Event)
 	if !m.Event(e, m.values) {
 		return nil, nil
 	}
 	if len(m.id) == 1 && m.id[0].oid == pgtype.ByteaOID { // a row id is printable
-		e.Row = relay.RowID(m.id[0].raw(row))
+		e.Row = event.RowID(m.id[0].raw(row))
 	}
 	if e.CreatedAt, err = m.times.parse(ctx, m.createdAt.raw(row)); err != nil {
 		return nil, fmt.Errorf("read created_at of row %q: %w", e.Row, err)
@@ -167,7 +167,7 @@ func (m *mapper) event(ctx context.Context, row [][]byte, written, now time.Time
 }
 
 // written implements cdc.Change.Written.
-func (m *mapper) written(ctx context.Context, e *relay.Event, row [][]byte, committed time.Time) (time.Time, error) {
+func (m *mapper) written(ctx context.Context, e *event.Event, row [][]byte, committed time.Time) (time.Time, error) {
 	if e.NotBefore.IsZero() {
 		return time.Time{}, nil
 	}

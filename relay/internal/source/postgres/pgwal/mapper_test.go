@@ -7,13 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/postgres"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-func ageless(events ...*relay.Event) []*relay.Event {
+func ageless(events ...*event.Event) []*event.Event {
 	for _, e := range events {
 		e.Age = 0
 	}
@@ -21,12 +21,12 @@ func ageless(events ...*relay.Event) []*relay.Event {
 }
 
 // streamAndSnapshot reads the table both ways and requires the same events.
-func (r *rig) streamAndSnapshot(at cdc.Position) (streamed []*relay.Event) {
+func (r *rig) streamAndSnapshot(at cdc.Position) (streamed []*event.Event) {
 	for _, c := range r.drain(at) {
 		streamed = append(streamed, ageless(c.Event)...)
 	}
-	var copied []*relay.Event
-	_, err := r.log().Init(r.ctx, func(events []*relay.Event) error { copied = append(copied, ageless(events...)...); return nil })
+	var copied []*event.Event
+	_, err := r.log().Init(r.ctx, func(events []*event.Event) error { copied = append(copied, ageless(events...)...); return nil })
 	require.NoError(r, err)
 	require.Equal(r, streamed, copied)
 	return streamed
@@ -68,7 +68,7 @@ func TestEventsEqualPolledOnes(t *testing.T) {
 				const key = `K "ey`
 				table := &r.options.Table
 				table.Name, table.TimeZone = `"Out'box.é"`, c.zone
-				table.Columns = relay.Columns{ID: "order", EventID: key, AggregateType: key, AggregateID: key, EventType: key, Topic: key,
+				table.Columns = event.Columns{ID: "order", EventID: key, AggregateType: key, AggregateID: key, EventType: key, Topic: key,
 					MessageKey: "键", Payload: "select", Headers: "h", CreatedAt: "at", Status: "status", RetryCount: "tries", NextRetryAt: "due"}
 				at := r.init()
 				const rows = 24
@@ -80,12 +80,12 @@ func TestEventsEqualPolledOnes(t *testing.T) {
 					}
 					r.exec(`INSERT INTO "Out'box.é" VALUES (DEFAULT, ` + strings.Join(row, ", ") + ")")
 				}
-				store, err := postgres.Open(r.ctx, relay.StoreOptions{URL: r.options.URL, Name: r.options.Name, Table: *table})
+				store, err := postgres.Open(r.ctx, event.StoreOptions{URL: r.options.URL, Name: r.options.Name, Table: *table})
 				require.NoError(r, err)
 				defer func() { _ = store.Close() }()
-				var polled []*relay.Event
+				var polled []*event.Event
 				for len(polled) < rows {
-					got, err := store.Fetch(r.ctx, relay.Fetch{Limit: 100, MaxBytes: 64 << 20})
+					got, err := store.Fetch(r.ctx, event.Fetch{Limit: 100, MaxBytes: 64 << 20})
 					require.NoError(r, err)
 					polled = append(polled, ageless(got.Events...)...)
 				}
@@ -100,19 +100,19 @@ func TestOnlyUnsentRowsBecomeEvents(t *testing.T) {
 		at := r.init()
 		r.exec(`INSERT INTO outbox (status, last_error) VALUES ('NEW', NULL), ('SENT', NULL), ('FAILED', 'x'), ('SENDING', NULL),
 			('DEAD', 'x'), ('DEAD', 'discarded: x'), ('DRAFT', NULL), (NULL, NULL)`)
-		states := map[relay.RowID]relay.State{}
+		states := map[event.RowID]event.State{}
 		for _, e := range r.streamAndSnapshot(at) {
 			states[e.Row] = e.State
 		}
-		require.Equal(r, map[relay.RowID]relay.State{"1": "NEW", "3": "FAILED", "4": "NEW", "5": "DEAD", "7": "UNKNOWN", "8": "UNKNOWN"}, states)
+		require.Equal(r, map[event.RowID]event.State{"1": "NEW", "3": "FAILED", "4": "NEW", "5": "DEAD", "7": "UNKNOWN", "8": "UNKNOWN"}, states)
 	})
 }
 
 func TestBooleanStatus(t *testing.T) {
 	eachServer(t, "CREATE TABLE outbox (id serial, k text, payload text, status bool)", func(r *rig) {
-		r.options.Table.States = relay.States{New: "f", Sent: "yes", Dead: "DEAD"}
+		r.options.Table.States = event.States{New: "f", Sent: "yes", Dead: "DEAD"}
 		at := r.init()
 		r.exec("INSERT INTO outbox (status) VALUES (true), (false)")
-		require.Equal(r, []*relay.Event{{Row: "2", ID: "2", State: relay.StateNew}}, r.streamAndSnapshot(at))
+		require.Equal(r, []*event.Event{{Row: "2", ID: "2", State: event.StateNew}}, r.streamAndSnapshot(at))
 	})
 }

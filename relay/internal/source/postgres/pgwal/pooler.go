@@ -7,10 +7,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
-var errNoReplication = setupError(relay.SetupUsage, "the connection goes through a pooler that does not pass replication connections on",
+var errNoReplication = setupError(event.SetupUsage, "the connection goes through a pooler that does not pass replication connections on",
 	"point database.url directly at PostgreSQL\nor set relay.source: poll")
 
 // refusesReplication recognizes a pooler that rejects the replication parameter, or ignores it.

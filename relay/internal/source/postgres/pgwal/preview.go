@@ -3,11 +3,11 @@ package pgwal
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // PreviewSnapshot implements cdc.Previewer.
-func (l *walLog) PreviewSnapshot(ctx context.Context, visit func(*relay.Event) error) error {
+func (l *walLog) PreviewSnapshot(ctx context.Context, visit func(*event.Event) error) error {
 	t, _, err := l.inspect(ctx)
 	if err != nil {
 		return err
@@ -15,7 +15,7 @@ func (l *walLog) PreviewSnapshot(ctx context.Context, visit func(*relay.Event) e
 	if err := combine(l.checkSnapshot(ctx, t), l.checkColumns(ctx, t)); err != nil {
 		return err
 	}
-	return l.snapshot(ctx, t, "", func(events []*relay.Event) error {
+	return l.snapshot(ctx, t, "", func(events []*event.Event) error {
 		for _, e := range events {
 			if err := visit(e); err != nil {
 				return err

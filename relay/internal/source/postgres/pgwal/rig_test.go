@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -57,9 +57,9 @@ func newRig(t testing.TB, server, ddl string) *rig {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	t.Cleanup(cancel)
 	name := fmt.Sprintf("wal%d_%d", os.Getpid(), rigs.Add(1))
-	r := &rig{TB: t, ctx: ctx, options: cdc.Options{URL: server, Name: name, Table: relay.Table{
-		Name: name + ".outbox", Columns: relay.Columns{ID: "id", AggregateID: "k", Payload: "payload", Status: "status?", LastError: "last_error?"},
-		States: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
+	r := &rig{TB: t, ctx: ctx, options: cdc.Options{URL: server, Name: name, Table: event.Table{
+		Name: name + ".outbox", Columns: event.Columns{ID: "id", AggregateID: "k", Payload: "payload", Status: "status?", LastError: "last_error?"},
+		States: event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
 	}}}
 	r.param("search_path", name)
 	r.admin = r.options.URL
@@ -178,7 +178,7 @@ func (r *rig) failure(s cdc.Stream) (err error) {
 // fix runs the statements that an error recommends.
 func (r *rig) fix(err error, reasons ...string) {
 	r.Helper()
-	setup := relay.AsSetup(err)
+	setup := event.AsSetup(err)
 	require.NotNil(r, setup, "%v", err)
 	for _, reason := range reasons {
 		require.Contains(r, setup.Reason, reason)

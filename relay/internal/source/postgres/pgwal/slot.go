@@ -7,13 +7,13 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
-func (l *walLog) Init(ctx context.Context, snapshot func([]*relay.Event) error) (cdc.Position, error) {
+func (l *walLog) Init(ctx context.Context, snapshot func([]*event.Event) error) (cdc.Position, error) {
 	t, s, err := l.inspect(ctx)
 	if err != nil {
 		return cdc.Position{}, err
@@ -84,7 +84,7 @@ func (s *state) checkSlotOwner() error {
 	if !s.slotExists || s.otherTable == "" {
 		return nil
 	}
-	return setupError(relay.SetupConflict,
+	return setupError(event.SetupConflict,
 		fmt.Sprintf("replication slot %s serves table %s", s.slot, s.otherTable),
 		fmt.Sprintf("choose another outbox.name\nor, if that outbox is retired and its unpublished events may be lost: ALTER PUBLICATION %s DROP TABLE %s", s.slot, s.otherTable))
 }
@@ -116,7 +116,7 @@ func (l *walLog) displacing(ctx context.Context, use func() error) error {
 		terminate := fmt.Sprintf("SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = '%s'", l.name)
 		if err := l.exec(ctx, terminate); db.SQLState(err) == codePrivilege {
 			// Worth waiting for: the server times a dead holder out.
-			return setupError(relay.SetupUnreachable, "replication slot "+l.name+" is held by another user's session", terminate)
+			return setupError(event.SetupUnreachable, "replication slot "+l.name+" is held by another user's session", terminate)
 		} else if err != nil {
 			return err
 		}

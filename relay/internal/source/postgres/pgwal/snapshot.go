@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -55,17 +55,17 @@ func (l *walLog) checkSnapshot(ctx context.Context, t *pgtable.Table) error {
 	var allowed bool
 	err := l.query(ctx, "SELECT has_table_privilege($1::oid, 'SELECT')", []any{t.OID}, &allowed)
 	if err == nil && !allowed {
-		err = setupError(relay.SetupPermission, "user "+t.User+" lacks the SELECT privilege for the snapshot", "GRANT SELECT ON "+t.Name+" TO "+t.User)
+		err = setupError(event.SetupPermission, "user "+t.User+" lacks the SELECT privilege for the snapshot", "GRANT SELECT ON "+t.Name+" TO "+t.User)
 	}
 	if t.RowSecurity {
-		return combine(err, setupError(relay.SetupPermission, "row security could hide rows from the snapshot",
+		return combine(err, setupError(event.SetupPermission, "row security could hide rows from the snapshot",
 			"if only Postrider logs in as this user, exempt it from row security on all tables: ALTER ROLE "+t.User+" BYPASSRLS"))
 	}
 	return err
 }
 
 // snapshot reads the unsent rows that an exported snapshot sees. They arrive in the same text format as streamed rows.
-func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string, emit func([]*relay.Event) error) error {
+func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string, emit func([]*event.Event) error) error {
 	conn, err := l.dial(ctx, l.access.Config.Config.Copy())
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 	rows := conn.ExecParams(ctx, l.access.Charset.Encode(snapshotQuery(t)), nil, nil, nil, nil)
 	var (
 		m     *mapper
-		batch []*relay.Event
+		batch []*event.Event
 		size  int64
 	)
 	for rows.NextRow() {

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
@@ -118,7 +118,7 @@ func (s *state) checkOrigin(p position) error {
 	case s.flushed < p.lsn:
 		return lost(p, "the server's WAL ends at %s, as after a restore", s.flushed)
 	case s.tableOID == 0:
-		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + s.table, Reason: "was renamed or dropped",
+		return &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + s.table, Reason: "was renamed or dropped",
 			Fix: sqlstore.FixRenamed, Err: &db.MissingError{}}
 	case s.publication != p.publication && s.otherTable != "":
 		return lost(p, "the slot follows table %[1]s, and %[2]s is now another table or a view. A reset would skip the unpublished events of %[1]s: "+

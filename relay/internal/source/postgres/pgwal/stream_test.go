@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -220,7 +220,7 @@ func TestSnapshotMeetsTheStreamExactly(t *testing.T) {
 			}
 		}()
 		var got []string
-		at, err := r.log().Init(r.ctx, func(events []*relay.Event) error {
+		at, err := r.log().Init(r.ctx, func(events []*event.Event) error {
 			require.LessOrEqual(r, len(events), snapshotEvents)
 			for _, e := range events {
 				got = append(got, string(e.Payload))
@@ -264,6 +264,6 @@ func TestSnapshotOfARewrittenTableFails(t *testing.T) {
 		r.exec("BEGIN ISOLATION LEVEL REPEATABLE READ")
 		exported := r.value("pg_export_snapshot()")
 		r.execOn(r.connect(), "ALTER TABLE outbox ADD n serial")
-		require.ErrorContains(r, l.snapshot(r.ctx, table, exported, func([]*relay.Event) error { return nil }), "rewritten")
+		require.ErrorContains(r, l.snapshot(r.ctx, table, exported, func([]*event.Event) error { return nil }), "rewritten")
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -30,7 +30,7 @@ type Table interface {
 	Marked(ctx context.Context) (exists, marked bool, err error)
 	Mark(ctx context.Context) error
 	// Describe returns nil unless the table has rows, or is about to get some for the given outbox rows.
-	Describe(ctx context.Context, adding []relay.RowID) (*Record, error)
+	Describe(ctx context.Context, adding []event.RowID) (*Record, error)
 	// Refusal decides on a table without a marker. It returns nil if the table's rows are older than the marker, as after
 	// a restore, or if the record is not about the present outbox table.
 	Refusal(ctx context.Context, r *Record, exists bool) error
@@ -95,7 +95,7 @@ func (g *Guard) check(ctx context.Context, excused bool) (exists, marked bool, e
 
 // Keep records that the table has rows, or is about to get some for the given outbox rows. Most calls do nothing. A
 // failure must not hold up events, so it is left to a later call.
-func (g *Guard) Keep(ctx context.Context, adding ...relay.RowID) {
+func (g *Guard) Keep(ctx context.Context, adding ...event.RowID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if time.Now().Before(g.next) {
@@ -115,7 +115,7 @@ func (g *Guard) Keep(ctx context.Context, adding ...relay.RowID) {
 }
 
 // keep writes the marker before the record, so that a crash between the two stops nothing.
-func (g *Guard) keep(ctx context.Context, adding []relay.RowID) error {
+func (g *Guard) keep(ctx context.Context, adding []event.RowID) error {
 	record, err := g.Table.Describe(ctx, adding)
 	if err != nil || record == nil && (!g.MarkEmpty || !g.excused.Load()) {
 		return err
@@ -160,7 +160,7 @@ func (g *Guard) Watch(ctx context.Context) error {
 		case err == nil:
 			g.Keep(ctx)
 		case errors.Is(err, ErrDropped):
-			return errors.New(relay.AsSetup(err).Thing + " was dropped")
+			return errors.New(event.AsSetup(err).Thing + " was dropped")
 		}
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
@@ -29,7 +29,7 @@ func (l *Reader) CheckTakeover(ctx context.Context) error {
 	}
 	source, err := store.ShowSource(ctx, l.Config)
 	if err == nil && source.State == store.PositionLost {
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "change log", Reason: *source.Error, Fix: source.Recovery()}
+		return &event.SetupError{Kind: event.SetupConflict, Thing: "change log", Reason: *source.Error, Fix: source.Recovery()}
 	}
 	return err
 }
@@ -38,7 +38,7 @@ func (l *Reader) CheckTakeover(ctx context.Context) error {
 func (l *Reader) CheckPrivileges(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, logCheckTimeout)
 	defer cancel()
-	if setup := relay.AsSetup(l.Log.(cdc.Checker).Check(ctx, true)); setup != nil && setup.Kind == relay.SetupPermission {
+	if setup := event.AsSetup(l.Log.(cdc.Checker).Check(ctx, true)); setup != nil && setup.Kind == event.SetupPermission {
 		return setup
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
@@ -27,7 +27,7 @@ const (
 	finishTimeout       = 3 * time.Second
 )
 
-// Reader publishes from the log while its relay owns the first lane. It is the relay.Lanes of the parked table's engine, around
+// Reader publishes from the log while its relay owns the first lane. It is the event.Lanes of the parked table's engine, around
 // the real group, so that the two start, fail, drain and stop together.
 type Reader struct {
 	*store.LogReader
@@ -53,7 +53,7 @@ type Reader struct {
 }
 
 // Attach connects the reader to Kafka, and returns the sink for the parked table's engine. The reader stops when ctx ends.
-func (l *Reader) Attach(ctx context.Context, group *cluster.Group, flow *cluster.Flow, untilDrained bool, o logrelay.Options) relay.Sink {
+func (l *Reader) Attach(ctx context.Context, group *cluster.Group, flow *cluster.Flow, untilDrained bool, o logrelay.Options) event.Sink {
 	l.group, l.flow, l.stop, l.untilDrained = group, flow, ctx.Done(), untilDrained
 	o.Name, o.Log, o.Parked, o.OnPhase = l.Config.Outbox.Name, l.Log, l.Guarded(), l.showPhase
 	o.FirstBatch, o.ThrottledSince = l.Config.Relay.Batch, flow.ThrottledSince
@@ -106,13 +106,13 @@ func (l *Reader) showPhase(snapshot bool) {
 	l.Condition.SetSource(state, "")
 }
 
-// Settled implements relay.Lanes. It holds --until-drained back until the log is drained too.
+// Settled implements event.Lanes. It holds --until-drained back until the log is drained too.
 func (l *Reader) Settled() bool {
 	return l.group.Settled() && (!l.untilDrained || l.drained.Load() || l.standby.Load())
 }
 
-// Run implements relay.Lanes.
-func (l *Reader) Run(ctx context.Context, keeper relay.LaneKeeper) error {
+// Run implements event.Lanes.
+func (l *Reader) Run(ctx context.Context, keeper event.LaneKeeper) error {
 	if err := l.checkName(ctx); err != nil || ctx.Err() != nil {
 		l.group.Close()
 		return err
@@ -186,7 +186,7 @@ func (l *Reader) read(ctx context.Context) error {
 		if errors.Is(err, cdc.ErrPositionLost) {
 			l.Condition.SetSource(condition.SourceLost, err.Error())
 		}
-		if relay.AsSetup(err) != nil {
+		if event.AsSetup(err) != nil {
 			return err
 		}
 		task.Sleep(ctx, task.FirstWait)
@@ -195,7 +195,7 @@ func (l *Reader) read(ctx context.Context) error {
 }
 
 // AddStatus merges the reader's health into that of the parked table's relay.
-func (l *Reader) AddStatus(s *relay.Status) {
+func (l *Reader) AddStatus(s *event.Status) {
 	own := l.engine.Status()
 	s.InFlight += own.InFlight
 	s.DatabaseTrouble, s.KafkaTrouble = cmp.Or(own.DatabaseTrouble, s.DatabaseTrouble), cmp.Or(own.KafkaTrouble, s.KafkaTrouble)

@@ -11,8 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 )
 
@@ -33,19 +32,19 @@ type Holds struct {
 	mu   sync.Mutex // It guards changes of keys against Has and Summary.
 	keys map[string]hold
 
-	given   []relay.Blocked // These are the keys that the last Fetch came with.
-	blocked []relay.Blocked // It adds the waiting keys to those, and is nil after a change. Scans cache their SQL by it.
+	given   []event.Blocked // These are the keys that the last Fetch came with.
+	blocked []event.Blocked // It adds the waiting keys to those, and is nil after a change. Scans cache their SQL by it.
 }
 
 type hold struct {
-	row     relay.RowID
+	row     event.RowID
 	eventID string
 	delayed bool      // The row has a short delay, and not a wrong date.
 	until   time.Time // The relay's clock only says when to read the row again. The database decides whether it is due.
 }
 
 // Begin adds the waiting keys to a Fetch as blocked keys without a head, and reopens those whose time has come.
-func (h *Holds) Begin(f relay.Fetch) relay.Fetch {
+func (h *Holds) Begin(f event.Fetch) event.Fetch {
 	if h == nil || len(h.keys) == 0 {
 		return f
 	}
@@ -54,7 +53,7 @@ func (h *Holds) Begin(f relay.Fetch) relay.Fetch {
 	f.Reopened = slices.Clip(f.Reopened)
 	end := func(key string) {
 		if held, found := h.keys[key]; found {
-			f.Reopened, h.blocked = append(f.Reopened, relay.Blocked{Key: key, Head: held.row}), nil
+			f.Reopened, h.blocked = append(f.Reopened, event.Blocked{Key: key, Head: held.row}), nil
 			delete(h.keys, key)
 		}
 	}
@@ -70,7 +69,7 @@ func (h *Holds) Begin(f relay.Fetch) relay.Fetch {
 	if h.blocked == nil || !slices.Equal(h.given, f.Blocked) {
 		h.blocked = slices.Clone(f.Blocked)
 		for key := range h.keys {
-			h.blocked = append(h.blocked, relay.Blocked{Key: key})
+			h.blocked = append(h.blocked, event.Blocked{Key: key})
 		}
 	}
 	h.given, f.Blocked, f.HeadsOnly = f.Blocked, h.blocked, f.HeadsOnly || len(h.keys) >= maxKeys
@@ -78,7 +77,7 @@ func (h *Holds) Begin(f relay.Fetch) relay.Fetch {
 }
 
 // Add holds back the key of an event for as long as that has to wait.
-func (h *Holds) Add(e *relay.Event, wait time.Duration) {
+func (h *Holds) Add(e *event.Event, wait time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.keys == nil {
@@ -97,7 +96,7 @@ type Filter struct {
 }
 
 // Passes reports whether an event may be sent. wait is positive if it is dated ahead.
-func (f *Filter) Passes(e *relay.Event, wait time.Duration) bool {
+func (f *Filter) Passes(e *event.Event, wait time.Duration) bool {
 	if e.Key == nil || wait <= 0 && !f.Held {
 		return wait <= 0
 	}
@@ -111,9 +110,9 @@ func (f *Filter) Passes(e *relay.Event, wait time.Duration) bool {
 
 // Recheck asks which of some long-waiting rows are still not due, and ends the other holds. An operator may have sent, discarded
 // or deleted those rows.
-func (h *Holds) Recheck(limit int, notDue func([]relay.RowID) (map[relay.RowID]bool, error)) error {
-	var rows []relay.RowID
-	asked, soon := map[relay.RowID]bool{}, time.Now().Add(schedule.MinDelay)
+func (h *Holds) Recheck(limit int, notDue func([]event.RowID) (map[event.RowID]bool, error)) error {
+	var rows []event.RowID
+	asked, soon := map[event.RowID]bool{}, time.Now().Add(schedule.MinDelay)
 	for _, held := range h.keys {
 		if len(rows) < limit && held.until.After(soon) {
 			rows, asked[held.row] = append(rows, held.row), true
@@ -124,15 +123,15 @@ func (h *Holds) Recheck(limit int, notDue func([]relay.RowID) (map[relay.RowID]b
 	}
 	waiting, err := notDue(rows)
 	if err == nil {
-		h.expire(func(row relay.RowID) bool { return asked[row] && !waiting[row] })
+		h.expire(func(row event.RowID) bool { return asked[row] && !waiting[row] })
 	}
 	return err
 }
 
 // EndAll makes the next Fetch read every waiting row again.
-func (h *Holds) EndAll() { h.expire(func(relay.RowID) bool { return true }) }
+func (h *Holds) EndAll() { h.expire(func(event.RowID) bool { return true }) }
 
-func (h *Holds) expire(match func(relay.RowID) bool) {
+func (h *Holds) expire(match func(event.RowID) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for key, held := range h.keys {
@@ -154,7 +153,7 @@ func (h *Holds) Has(key string) bool {
 }
 
 // Summary leaves out the keys that wait for a short delay, or for a second or less. Some tables have those all the time.
-func (h *Holds) Summary() (sum markerr.Ahead) {
+func (h *Holds) Summary() (sum event.Ahead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := time.Now()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func TestHeadersFromArrays(t *testing.T) {
@@ -21,7 +21,7 @@ func TestHeadersFromArrays(t *testing.T) {
 		{`{"a}`, `{1}`, "", "one dimension"},
 		{`["a"]`, `["1"]`, "", "one dimension"},
 	} {
-		e, err := eventOf(relay.Table{Columns: relay.Columns{ID: "id", Payload: "id", Headers: "json_object(n, v)"}}, map[string]string{"id": "1", "n": c.names, "v": c.values})
+		e, err := eventOf(event.Table{Columns: event.Columns{ID: "id", Payload: "id", Headers: "json_object(n, v)"}}, map[string]string{"id": "1", "n": c.names, "v": c.values})
 		require.NoError(t, err)
 		if c.problem != "" {
 			require.ErrorContains(t, e.Malformed, c.problem)
@@ -34,7 +34,7 @@ func TestHeadersFromArrays(t *testing.T) {
 		}
 		require.Equal(t, c.want, got)
 	}
-	require.NotEmpty(t, Check(relay.Table{Columns: relay.Columns{Headers: "json_object(n)"}}))
+	require.NotEmpty(t, Check(event.Table{Columns: event.Columns{Headers: "json_object(n)"}}))
 }
 
 func FuzzJSONObject(f *testing.F) {

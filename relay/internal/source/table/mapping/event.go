@@ -11,13 +11,13 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/jsonpath"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Fill sets e's ID (with the prefix), AggregateType, AggregateID, Type, Topic, Key, Payload, Headers and Malformed.
 // values[i] is the text or bytes of column Inputs[i], and nil for NULL. The payload shares memory with values.
 // A field that cannot be read makes the event malformed; the other fields are still set.
-func (m *Mapping) Fill(e *relay.Event, values [][]byte) {
+func (m *Mapping) Fill(e *event.Event, values [][]byte) {
 	r := row{m: m, values: values}
 	id, prefix := r.field(EventID), m.Table.EventIDPrefix
 	if len(id) == 0 {
@@ -46,8 +46,8 @@ func (m *Mapping) Fill(e *relay.Event, values [][]byte) {
 	}
 	headers, err := r.headers()
 	if contentType := r.field(ContentType); len(contentType) > 0 {
-		headers = slices.DeleteFunc(headers, func(h relay.Header) bool { return strings.EqualFold(h.Name, "content-type") })
-		headers = append(headers, relay.Header{Name: "content-type", Value: bytes.Clone(contentType)})
+		headers = slices.DeleteFunc(headers, func(h event.Header) bool { return strings.EqualFold(h.Name, "content-type") })
+		headers = append(headers, event.Header{Name: "content-type", Value: bytes.Clone(contentType)})
 	}
 	e.Headers, e.Malformed = r.withExtras(headers), cmp.Or(r.err, err)
 }
@@ -105,9 +105,9 @@ func (r *row) key() []byte {
 
 // headers turns a JSON null in computed headers into a null value, as CAP does: its consumers would take the
 // text "null" for the name of a callback topic.
-func (r *row) headers() ([]relay.Header, error) {
+func (r *row) headers() ([]event.Header, error) {
 	text := r.field(Headers)
-	headers, err := relay.DecodeHeaders(text)
+	headers, err := event.DecodeHeaders(text)
 	var members map[string]json.RawMessage
 	for i, h := range headers {
 		if string(h.Value) == "null" && !r.m.sources[Headers].plain() {

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // IDSample is a row's integer id, with what IDBlocks compares it to.
@@ -18,7 +18,7 @@ type IDSample struct {
 }
 
 // AppendIDSample adds an event to a sample, if it has an integer id and a key.
-func AppendIDSample(sample []IDSample, e *relay.Event) []IDSample {
+func AppendIDSample(sample []IDSample, e *event.Event) []IDSample {
 	id, err := strconv.ParseInt(string(e.Row), 10, 64)
 	if err != nil || e.Key == nil {
 		return sample

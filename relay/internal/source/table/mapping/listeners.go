@@ -3,7 +3,7 @@ package mapping
 import (
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // What Spring Modulith's table needs.
@@ -20,6 +20,6 @@ func (c Catalog) IsModulith() bool {
 }
 
 // IgnoresListeners reports whether a mapping neither selects rows by their listener, nor gives each listener a topic.
-func IgnoresListeners(t relay.Table) bool {
+func IgnoresListeners(t event.Table) bool {
 	return !strings.Contains(strings.ToLower(string(t.Where)+t.Columns.Topic), ListenerColumn)
 }

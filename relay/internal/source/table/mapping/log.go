@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
 
@@ -25,7 +25,7 @@ type Log struct {
 }
 
 // ResolveLog is Resolve without the columns that only marking needs, so that changes to them cannot stop a stream.
-func ResolveLog(t relay.Table, catalog Catalog) (*Log, error) {
+func ResolveLog(t event.Table, catalog Catalog) (*Log, error) {
 	c, updatedAt := &t.Columns, t.Columns.UpdatedAt
 	c.RetryCount, c.UpdatedAt, c.KafkaTopic, c.KafkaPartition, c.KafkaOffset, t.OnSent = "", "", "", "", "", ""
 	MakeOptional(&c.LastError, &c.SentAt, &c.NextRetryAt)
@@ -61,31 +61,31 @@ func MakeOptional(specs ...*string) {
 
 // Event sets all of e but its times, copying from values. It returns false for a row that is sent, discarded or
 // excluded by Where. A row that polling would hold back gets StateDead or StateUnknown, so that it is parked as such.
-func (l *Log) Event(e *relay.Event, values [][]byte) bool {
+func (l *Log) Event(e *event.Event, values [][]byte) bool {
 	for i, condition := range l.Where {
 		if !l.holds(values, l.where[i], condition.Values...) {
 			return false
 		}
 	}
 	is := func(state string) bool { return l.holds(values, l.status, Single(state)...) }
-	result := relay.StateNew
+	result := event.StateNew
 	switch states := &l.Table.States; {
 	case l.status < 0 || l.holds(values, l.status, l.Pending...) || is(states.Sending):
 	case is(states.Failed):
-		result = relay.StateFailed
+		result = event.StateFailed
 	case is(states.Sent):
 		return false
 	case !is(states.Dead):
-		result = relay.StateUnknown
+		result = event.StateUnknown
 	case l.lastError >= 0 && state.HasDiscardNote(string(values[l.lastError])):
 		return false
 	default:
-		result = relay.StateDead
+		result = event.StateDead
 	}
 	l.Fill(e, values)
-	e.State, e.Payload, e.Row = result, bytes.Clone(e.Payload), relay.RowID(values[l.id[0]])
+	e.State, e.Payload, e.Row = result, bytes.Clone(e.Payload), event.RowID(values[l.id[0]])
 	for _, i := range l.id[1:] {
-		e.Row += relay.RowID(":" + strconv.Quote(string(values[i])))
+		e.Row += event.RowID(":" + strconv.Quote(string(values[i])))
 	}
 	return true
 }

@@ -5,7 +5,7 @@ package mapping
 import (
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Field is a record field.
@@ -43,11 +43,11 @@ const (
 // Mapping is a table description matched against the live table. Column names are unquoted and spelled as the
 // table spells them. It is safe for concurrent use.
 type Mapping struct {
-	Table relay.Table // as configured
+	Table event.Table // as configured
 
 	// Columns holds the logical columns that are exactly one existing column. It is empty for a composite id and
 	// for a computed record field.
-	Columns relay.Columns
+	Columns event.Columns
 
 	ID        []string
 	OrderBy   []string // empty: the store chooses, unless Unordered
@@ -99,9 +99,9 @@ func (m *Mapping) Identifies(column string) bool {
 
 // Extended reports whether t needs more than the stores for an integer id and a status column offer, as far as
 // that can be told without the live table.
-func Extended(t relay.Table) bool { return extended(t, Computed) || Listed(t) }
+func Extended(t event.Table) bool { return extended(t, Computed) || Listed(t) }
 
-func extended(t relay.Table, computed func(spec string) bool) bool {
+func extended(t event.Table, computed func(spec string) bool) bool {
 	c, s := t.Columns, t.States
 	for _, column := range Logical(&c) {
 		if computed(*column.Column) {
@@ -118,7 +118,7 @@ func extended(t relay.Table, computed func(spec string) bool) bool {
 }
 
 // Listed reports whether states.new reads as several values or as SQL NULL. The table may hold that very text instead.
-func Listed(t relay.Table) bool {
+func Listed(t event.Table) bool {
 	pending := Pending(t.States)
 	return t.Columns.Status != "" && (len(pending) > 1 || len(pending) == 1 && pending[0].Null)
 }
@@ -129,7 +129,7 @@ func Computed(text string) bool {
 	return err == nil && !s.plain()
 }
 
-func markerOf(c relay.Columns, afterSend string) Marker {
+func markerOf(c event.Columns, afterSend string) Marker {
 	switch {
 	case c.Status != "":
 		return ByStatus
@@ -146,7 +146,7 @@ type LogicalColumn struct {
 }
 
 // Logical lists the logical columns of c.
-func Logical(c *relay.Columns) []LogicalColumn {
+func Logical(c *event.Columns) []LogicalColumn {
 	return []LogicalColumn{
 		{"id", &c.ID}, {"event_id", &c.EventID}, {"aggregate_type", &c.AggregateType},
 		{"aggregate_id", &c.AggregateID}, {"event_type", &c.EventType}, {"topic", &c.Topic},

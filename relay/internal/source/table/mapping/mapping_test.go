@@ -9,11 +9,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // eventOf maps one row, in which "NULL" is NULL. It returns nil if the row is not to be published.
-func eventOf(table relay.Table, row map[string]string) (*relay.Event, error) {
+func eventOf(table event.Table, row map[string]string) (*event.Event, error) {
 	l, err := ResolveLog(table, CatalogOf("t", slices.Sorted(maps.Keys(row))))
 	if err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func eventOf(table relay.Table, row map[string]string) (*relay.Event, error) {
 			values[i] = []byte(row[column])
 		}
 	}
-	if e := new(relay.Event); l.Event(e, values) {
+	if e := new(event.Event); l.Event(e, values) {
 		return e, nil
 	}
 	return nil, nil
@@ -44,7 +44,7 @@ var (
 
 func TestSources(t *testing.T) {
 	for source, want := range sampleSources {
-		e, err := eventOf(relay.Table{EventIDPrefix: "p-", Columns: relay.Columns{ID: "id", MessageKey: source, Payload: source}}, sampleRow)
+		e, err := eventOf(event.Table{EventIDPrefix: "p-", Columns: event.Columns{ID: "id", MessageKey: source, Payload: source}}, sampleRow)
 		require.NoError(t, err, source)
 		require.NoError(t, e.Malformed, source)
 		key, payload := Null, Null
@@ -59,7 +59,7 @@ func TestSources(t *testing.T) {
 }
 
 func TestUnreadableFieldKeepsTheEvent(t *testing.T) {
-	for reason, c := range map[string]relay.Columns{
+	for reason, c := range map[string]event.Columns{
 		"payload: the JSON path matches nothing": {Payload: "doc$.typo"},
 		"payload: column broken is not valid":    {Payload: "broken$.a"},
 		"payload: illegal base64":                {Payload: "base64(doc$.s)"},
@@ -67,7 +67,7 @@ func TestUnreadableFieldKeepsTheEvent(t *testing.T) {
 		"headers: not a JSON object":             {Payload: "doc", Headers: "doc$.n"},
 	} {
 		c.ID, c.MessageKey = "id", "id"
-		e, err := eventOf(relay.Table{Columns: c}, sampleRow)
+		e, err := eventOf(event.Table{Columns: c}, sampleRow)
 		require.NoError(t, err)
 		require.ErrorContains(t, e.Malformed, reason)
 		require.NotContains(t, e.Malformed.Error(), "secret")
@@ -78,16 +78,16 @@ func TestUnreadableFieldKeepsTheEvent(t *testing.T) {
 
 func TestCAPWithCamelCaseNullHeaderAndNoKey(t *testing.T) {
 	p := Presets["cap"]
-	e, err := eventOf(relay.Table{Columns: p.Columns, States: p.States}, map[string]string{"Id": "9", "Name": "n", "Added": "",
+	e, err := eventOf(event.Table{Columns: p.Columns, States: p.States}, map[string]string{"Id": "9", "Name": "n", "Added": "",
 		"StatusName": "Failed", "Content": `{"headers":{"cap-callback-name":null,"x":"null"},"value":"hello"}`})
 	require.NoError(t, err)
-	require.Equal(t, &relay.Event{Row: "9", State: relay.StateNew, ID: "9", Type: "n", Topic: "n", Key: new("9"), Payload: []byte(`"hello"`),
-		Headers: []relay.Header{{Name: "cap-callback-name"}, {Name: "x", Value: []byte("null")}}}, e)
+	require.Equal(t, &event.Event{Row: "9", State: event.StateNew, ID: "9", Type: "n", Topic: "n", Key: new("9"), Payload: []byte(`"hello"`),
+		Headers: []event.Header{{Name: "cap-callback-name"}, {Name: "x", Value: []byte("null")}}}, e)
 }
 
 func TestLogSkipsSentAndExcludedRows(t *testing.T) {
-	table := relay.Table{Columns: relay.Columns{ID: "tenant, done", Payload: "tenant", Status: "done", EventID: "tenant"},
-		States: relay.States{New: "false, NULL", Sent: "true"}, Where: `{"tenant":["eu",null]}`}
+	table := event.Table{Columns: event.Columns{ID: "tenant, done", Payload: "tenant", Status: "done", EventID: "tenant"},
+		States: event.States{New: "false, NULL", Sent: "true"}, Where: `{"tenant":["eu",null]}`}
 	for row, want := range map[[2]string]bool{{"eu", "0"}: true, {Null, Null}: true, {"eu", "1"}: false, {"EU", "false"}: false} {
 		e, err := eventOf(table, map[string]string{"tenant": row[0], "done": row[1]})
 		require.NoError(t, err)
@@ -97,10 +97,10 @@ func TestLogSkipsSentAndExcludedRows(t *testing.T) {
 }
 
 func TestResolveNamesEveryMissingColumn(t *testing.T) {
-	_, err := eventOf(relay.Table{Columns: relay.Columns{ID: "id, a", Payload: "b$.x"}, OrderBy: "c", Where: `{"d":["1"]}`}, sampleRow)
+	_, err := eventOf(event.Table{Columns: event.Columns{ID: "id, a", Payload: "b$.x"}, OrderBy: "c", Where: `{"d":["1"]}`}, sampleRow)
 	require.ErrorContains(t, err, `"a" for id, "b" for payload, "c" for order_by, "d" for where`)
 
-	_, err = Resolve(relay.Table{Columns: Presets["postrider"].Columns}, CatalogOf("t", strings.Fields("Id Name Content Added ExpiresAt StatusName")))
+	_, err = Resolve(event.Table{Columns: Presets["postrider"].Columns}, CatalogOf("t", strings.Fields("Id Name Content Added ExpiresAt StatusName")))
 	require.ErrorContains(t, err, "set outbox.preset: cap")
 }
 
@@ -120,9 +120,9 @@ func FuzzSource(f *testing.F) {
 	f.Fuzz(func(t *testing.T, source, document string) {
 		row := maps.Clone(sampleRow)
 		row["doc"] = document
-		e, err := eventOf(relay.Table{Columns: relay.Columns{ID: "id", MessageKey: source, Payload: source, Headers: source}}, row)
+		e, err := eventOf(event.Table{Columns: event.Columns{ID: "id", MessageKey: source, Payload: source, Headers: source}}, row)
 		if err != nil {
-			require.NotNil(t, relay.AsSetup(err))
+			require.NotNil(t, event.AsSetup(err))
 		} else {
 			require.Equal(t, "7", e.ID)
 		}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 var (
@@ -22,14 +22,14 @@ type Problem struct {
 }
 
 // Check returns the syntax errors in t.
-func Check(t relay.Table) []Problem {
+func Check(t event.Table) []Problem {
 	_, problems := parse(t, func(string) string { return "" })
 	return problems
 }
 
 // parse returns a Mapping whose column names are still specifications. Text that names a column which find knows is
 // never read as a list or an expression.
-func parse(t relay.Table, find func(name string) string) (m *Mapping, problems []Problem) {
+func parse(t event.Table, find func(name string) string) (m *Mapping, problems []Problem) {
 	// In "a|b, c", column a does not settle it: that is also a list of "a|b" and c.
 	exists := func(spec string) bool {
 		return slices.ContainsFunc(strings.Split(strings.TrimSuffix(spec, "?"), "|"), func(name string) bool { return (Computed(name) || name != strings.TrimSpace(name)) && find(name) != "" })

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Presets that need special treatment.
@@ -19,11 +19,11 @@ const (
 type Preset struct {
 	Name         string
 	PostgresName string // if it differs
-	Columns      relay.Columns
-	States       relay.States
+	Columns      event.Columns
+	States       event.States
 	OrderBy      string
 	HasOrder     bool // The default order is the framework's own, although the table may not record it exactly.
-	OnSent       relay.ColumnValues
+	OnSent       event.ColumnValues
 }
 
 // Presets holds the values of outbox.preset.
@@ -31,36 +31,36 @@ var Presets = map[string]Preset{
 	NoPreset: {Name: "outbox"},
 	"postrider": {
 		Name: "outbox_events",
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
 			EventType: "event_type", Topic: "topic", MessageKey: "message_key", Payload: "payload",
 			Headers: "headers", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at",
 			LastError: "last_error", CreatedAt: "created_at", UpdatedAt: "updated_at", SentAt: "sent_at",
 			KafkaTopic: "kafka_topic", KafkaPartition: "kafka_partition", KafkaOffset: "kafka_offset",
 		},
-		States: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
+		States: event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
 	},
 	"article-postgres": {
 		Name: "outbox_events",
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
 			EventType: "event_type", Topic: "topic?", MessageKey: "message_key?", Payload: "payload",
 			Headers: "headers?", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at",
 			LastError: "last_error?", CreatedAt: "created_at?", UpdatedAt: "updated_at?", SentAt: "sent_at?",
 			KafkaTopic: "kafka_topic?", KafkaPartition: "kafka_partition?", KafkaOffset: "kafka_offset?",
 		},
-		States: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
+		States: event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
 	},
 	"debezium": {
 		Name: "outboxevent",
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "id", EventID: "id", AggregateType: "aggregatetype", AggregateID: "aggregateid",
 			EventType: "type?", Payload: "payload",
 		},
 	},
 	"article-mysql": {
 		Name: "outbox_event",
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
 			EventType: "event_type", Topic: "topic?", MessageKey: "message_key?", Payload: "payload",
 			Headers: "headers?", Status: "status", RetryCount: "retry_count",
@@ -68,27 +68,27 @@ var Presets = map[string]Preset{
 			CreatedAt: "created_at?", UpdatedAt: "updated_at", SentAt: "sent_at?",
 			KafkaTopic: "kafka_topic?", KafkaPartition: "kafka_partition?", KafkaOffset: "kafka_offset?",
 		},
-		States: relay.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "FAILED"},
+		States: event.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "FAILED"},
 	},
 	// Like CAP, this retries Failed rows, falls back to the message id as the key, and keeps sent rows for a day.
 	// The member names follow the application's JSON naming policy.
 	"cap": {
 		Name: "`cap.published`", PostgresName: "cap.published",
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "Id", EventID: "Id", EventType: "Name", Topic: "Name",
 			MessageKey: "coalesce(Content$.Headers.cap-kafka-key, Content$.headers.cap-kafka-key, Id)",
 			Payload:    "coalesce(Content$.Value, Content$.value)",
 			Headers:    "coalesce(Content$.Headers, Content$.headers)",
 			Status:     "StatusName", CreatedAt: "Added",
 		},
-		States:  relay.States{New: "Scheduled, Failed", Sent: "Succeeded"},
+		States:  event.States{New: "Scheduled, Failed", Sent: "Succeeded"},
 		OrderBy: "Added", // each application instance generates its own ids
 		OnSent:  `{"ExpiresAt":["now + 24h"]}`,
 	},
 	// The completion date is the marker because only version 2 of the schema has a status.
 	SpringModulith: {
 		Name: "EVENT_PUBLICATION", PostgresName: "event_publication",
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "id", EventID: "id", EventType: "event_type", Payload: "serialized_event",
 			CreatedAt: "publication_date", SentAt: "completion_date",
 		},
@@ -98,13 +98,13 @@ var Presets = map[string]Preset{
 	// With database-generated ids, the table has a dbid and leaves id empty.
 	"eventuate": {
 		Name: "message", PostgresName: "eventuate.message",
-		Columns: relay.Columns{
+		Columns: event.Columns{
 			ID: "dbid|id", EventID: "coalesce(id, dbid?)", AggregateType: "headers$.event-aggregate-type",
 			AggregateID: "headers$.event-aggregate-id", EventType: "headers$.event-type", Topic: "destination",
 			MessageKey: "coalesce(headers$.PARTITION_ID, id, dbid?)", Payload: "payload", Headers: "headers",
 			Status: "published", CreatedAt: "creation_time",
 		},
-		States:   relay.States{New: "0", Sent: "1"},
+		States:   event.States{New: "0", Sent: "1"},
 		HasOrder: true,
 	},
 }
@@ -114,7 +114,7 @@ func MatchingPresets(catalog Catalog) []string {
 	catalog.Hidden = nil
 	used := map[string]int{}
 	for name, p := range Presets {
-		m, _ := parse(relay.Table{Columns: p.Columns, OnSent: p.OnSent}, catalog.Find)
+		m, _ := parse(event.Table{Columns: p.Columns, OnSent: p.OnSent}, catalog.Find)
 		r := resolver{Catalog: catalog}
 		if r.resolve(m); name != NoPreset && r.missing == nil {
 			used[name] = r.found
@@ -124,7 +124,7 @@ func MatchingPresets(catalog Catalog) []string {
 }
 
 // suggestPreset returns the first line of a remedy if the columns are those of a preset and another one fits.
-func suggestPreset(configured relay.Columns, catalog Catalog) string {
+func suggestPreset(configured event.Columns, catalog Catalog) string {
 	names := MatchingPresets(catalog)
 	unchanged := slices.ContainsFunc(slices.Collect(maps.Values(Presets)), func(p Preset) bool { return p.Columns == configured })
 	if len(names) == 0 || !unchanged {

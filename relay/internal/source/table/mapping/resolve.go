@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Catalog describes the live table.
@@ -36,12 +36,12 @@ func (c Catalog) Column(spec string) string {
 	return r.column("", strings.TrimSuffix(spec, "?")+"?")
 }
 
-// Resolve matches t against the live table. Its error is a *relay.SetupError that names every missing column.
+// Resolve matches t against the live table. Its error is a *event.SetupError that names every missing column.
 // That error comes with the columns that were found, so that their problems can be reported too.
-func Resolve(t relay.Table, catalog Catalog) (*Mapping, error) {
+func Resolve(t event.Table, catalog Catalog) (*Mapping, error) {
 	m, problems := parse(t, catalog.Find)
 	if len(problems) > 0 {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: problems[0].Key, Reason: problems[0].Err.Error()}
+		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: problems[0].Key, Reason: problems[0].Err.Error()}
 	}
 	r := resolver{Catalog: catalog}
 	r.resolve(m)
@@ -73,7 +73,7 @@ type resolver struct {
 	hidden        error
 }
 
-func (r *resolver) finish(configured relay.Columns, complete bool, notices *[]string) error {
+func (r *resolver) finish(configured event.Columns, complete bool, notices *[]string) error {
 	switch {
 	case r.hidden != nil:
 		return r.hidden
@@ -98,7 +98,7 @@ func include(list *[]string, column string) int {
 }
 
 func (r *resolver) usage(reason, fix string) error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + r.Table, Reason: reason, Fix: fix}
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + r.Table, Reason: reason, Fix: fix}
 }
 
 func (r *resolver) resolve(m *Mapping) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 var (
@@ -16,7 +16,7 @@ var (
 	sentRow   = map[string]string{"id": "7", "uid": "u7", "flag": "true", "bit": "1", "state": "SENT", "sent": "1740816000", "changed": "2", "token": "", "doc": `{"id":"d7"}`}
 )
 
-func resolveIDs(t relay.Table) (*Mapping, error) {
+func resolveIDs(t event.Table) (*Mapping, error) {
 	t.Columns.Payload = "doc"
 	return Resolve(t, CatalogOf("t", slices.Sorted(maps.Keys(unsentRow))))
 }
@@ -31,14 +31,14 @@ func idOf(m *Mapping, row map[string]string) string {
 
 func TestEventIDSurvivesMarking(t *testing.T) {
 	for name, c := range map[string]struct {
-		table relay.Table
+		table event.Table
 		want  string
 	}{
-		"flag in the row id":     {relay.Table{Columns: relay.Columns{ID: "id, flag", Status: "flag"}, States: relay.States{New: "0"}}, "7:false"},
-		"number in the event id": {relay.Table{Columns: relay.Columns{ID: "id", EventID: "bit, id", Status: "bit"}, States: relay.States{New: "false"}}, "0:7"},
-		"status in the row id":   {relay.Table{Columns: relay.Columns{ID: "id, state", Status: "state"}, States: relay.States{New: "NEW"}}, "7:NEW"},
-		"sent time":              {relay.Table{Columns: relay.Columns{ID: "id, sent", SentAt: "sent"}}, "7"},
-		"separate event id":      {relay.Table{Columns: relay.Columns{ID: "id, state", EventID: "uid", Status: "state"}, States: relay.States{New: "NEW, RETRY"}}, "u7"},
+		"flag in the row id":     {event.Table{Columns: event.Columns{ID: "id, flag", Status: "flag"}, States: event.States{New: "0"}}, "7:false"},
+		"number in the event id": {event.Table{Columns: event.Columns{ID: "id", EventID: "bit, id", Status: "bit"}, States: event.States{New: "false"}}, "0:7"},
+		"status in the row id":   {event.Table{Columns: event.Columns{ID: "id, state", Status: "state"}, States: event.States{New: "NEW"}}, "7:NEW"},
+		"sent time":              {event.Table{Columns: event.Columns{ID: "id, sent", SentAt: "sent"}}, "7"},
+		"separate event id":      {event.Table{Columns: event.Columns{ID: "id, state", EventID: "uid", Status: "state"}, States: event.States{New: "NEW, RETRY"}}, "u7"},
 	} {
 		m, err := resolveIDs(c.table)
 		require.NoError(t, err, name)
@@ -47,12 +47,12 @@ func TestEventIDSurvivesMarking(t *testing.T) {
 }
 
 func TestEventIDThatMarkingChangesIsRefused(t *testing.T) {
-	for column, table := range map[string]relay.Table{
-		"state":   {Columns: relay.Columns{ID: "id, state", Status: "state"}, States: relay.States{New: "NEW, RETRY"}},
-		"flag":    {Columns: relay.Columns{ID: "id", EventID: "flag", Status: "flag"}, States: relay.States{New: "false"}},
-		"sent":    {Columns: relay.Columns{ID: "id, sent", Status: "flag", SentAt: "sent"}, States: relay.States{New: "false"}},
-		"changed": {Columns: relay.Columns{ID: "id", EventID: "uid, changed", SentAt: "sent", UpdatedAt: "changed"}},
-		"token":   {Columns: relay.Columns{ID: "id", EventID: "coalesce(token, uid)", SentAt: "sent"}, OnSent: `{"token":[null]}`},
+	for column, table := range map[string]event.Table{
+		"state":   {Columns: event.Columns{ID: "id, state", Status: "state"}, States: event.States{New: "NEW, RETRY"}},
+		"flag":    {Columns: event.Columns{ID: "id", EventID: "flag", Status: "flag"}, States: event.States{New: "false"}},
+		"sent":    {Columns: event.Columns{ID: "id, sent", Status: "flag", SentAt: "sent"}, States: event.States{New: "false"}},
+		"changed": {Columns: event.Columns{ID: "id", EventID: "uid, changed", SentAt: "sent", UpdatedAt: "changed"}},
+		"token":   {Columns: event.Columns{ID: "id", EventID: "coalesce(token, uid)", SentAt: "sent"}, OnSent: `{"token":[null]}`},
 	} {
 		_, err := resolveIDs(table)
 		require.ErrorContains(t, err, `column "`+column+`"`)
@@ -65,13 +65,13 @@ func TestEventIDThatMarkingChangesIsRefused(t *testing.T) {
 }
 
 func TestEventIDMayComeFromADocumentThatMarkingClears(t *testing.T) {
-	_, err := Resolve(relay.Table{Columns: relay.Columns{ID: "id", EventID: "doc$.id", Payload: "doc$.data", SentAt: "sent"}, OnSent: `{"doc":[null]}`},
+	_, err := Resolve(event.Table{Columns: event.Columns{ID: "id", EventID: "doc$.id", Payload: "doc$.data", SentAt: "sent"}, OnSent: `{"doc":[null]}`},
 		CatalogOf("t", []string{"id", "doc", "sent"}))
 	require.NoError(t, err)
 }
 
 func TestEventIDThatRetriesChangeIsReported(t *testing.T) {
-	m, err := resolveIDs(relay.Table{Columns: relay.Columns{ID: "uid, changed", SentAt: "sent", NextRetryAt: "changed"}})
+	m, err := resolveIDs(event.Table{Columns: event.Columns{ID: "uid, changed", SentAt: "sent", NextRetryAt: "changed"}})
 	require.NoError(t, err)
 	require.Contains(t, strings.Join(m.IDWarnings(), "\n"), `column "changed"`)
 }

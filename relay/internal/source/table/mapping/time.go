@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 )
 
@@ -67,7 +67,7 @@ func CreatedAt(t time.Time) time.Time {
 }
 
 // ScheduleRule returns what counts as a schedule in a table.
-func ScheduleRule(t relay.Table) schedule.Rule {
+func ScheduleRule(t event.Table) schedule.Rule {
 	return schedule.Rule{Own: t.Own, Margin: t.ScheduleMargin}
 }
 
@@ -85,8 +85,8 @@ func (l *Log) NotBefore(due, written, now time.Time) time.Time {
 }
 
 // Delay returns Event.Delay for a row from the change log or a snapshot, given its next_retry_at.
-func Delay(e *relay.Event, due time.Time) time.Duration {
-	if e.RetryCount > 0 || e.State == relay.StateFailed || !CreatedAt(due).After(e.CreatedAt) {
+func Delay(e *event.Event, due time.Time) time.Duration {
+	if e.RetryCount > 0 || e.State == event.StateFailed || !CreatedAt(due).After(e.CreatedAt) {
 		return 0
 	}
 	return min(due.Sub(e.CreatedAt), e.Age)

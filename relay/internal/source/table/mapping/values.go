@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
@@ -58,7 +58,7 @@ func Single(text string) []Value {
 }
 
 // Pending reads the values of states.new.
-func Pending(s relay.States) []Value {
+func Pending(s event.States) []Value {
 	if s.New == s.Failed {
 		return Single(s.New)
 	}
@@ -77,7 +77,7 @@ func split(list string) []string {
 }
 
 // Conditions decodes text, sorted by column.
-func Conditions(text relay.ColumnValues) (conditions []Condition, err error) {
+func Conditions(text event.ColumnValues) (conditions []Condition, err error) {
 	var columns map[string][]*string
 	if text != "" && json.Unmarshal([]byte(text), &columns) != nil {
 		return nil, errors.New("is not a JSON object whose members are arrays of strings")
@@ -104,7 +104,7 @@ func Conditions(text relay.ColumnValues) (conditions []Condition, err error) {
 
 var nowPlus = regexp.MustCompile(`(?i)^(?:now|current_timestamp)(?:\(\))?\s*([+-].*)?$`)
 
-func assignments(text relay.ColumnValues) (list []Assignment, err error) {
+func assignments(text event.ColumnValues) (list []Assignment, err error) {
 	conditions, err := Conditions(text)
 	for _, c := range conditions {
 		if len(c.Values) > 1 {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/keyhold"
 )
 
@@ -14,7 +14,7 @@ import (
 type row struct {
 	part      int
 	number    uint64
-	event     relay.Event
+	event     event.Event
 	scheduled bool
 	wait      time.Duration // It is positive if the row is dated ahead.
 	dropped   bool          // its payload was beyond the batch's size, and was not kept
@@ -23,7 +23,7 @@ type row struct {
 
 func byNumber(a, b row) int { return cmp.Compare(a.number, b.number) }
 
-func events(rows []row) (evs []*relay.Event) {
+func events(rows []row) (evs []*event.Event) {
 	for i := range rows {
 		evs = append(evs, &rows[i].event)
 	}
@@ -44,7 +44,7 @@ type leftOut struct {
 }
 
 // page returns how many rows are likely to fit.
-func (z *sizer) page(f relay.Fetch) int {
+func (z *sizer) page(f event.Fetch) int {
 	page := f.Limit
 	if f.MaxBytes > 0 && z.mean > 0 {
 		page = min(page, max(4, int(1.25*float64(f.MaxBytes)/z.mean)))
@@ -86,7 +86,7 @@ func (s *Scanner) collect(ctx context.Context, db DB, r *read, query string, par
 		}
 		e := &next.event
 		if retry, ok := r.remembered[e.Row]; ok {
-			e.State, e.RetryCount = relay.StateFailed, max(e.RetryCount, retry.Attempts)
+			e.State, e.RetryCount = event.StateFailed, max(e.RetryCount, retry.Attempts)
 		}
 		size := e.Size()
 		count, partBytes, allBytes = count+1, partBytes+size, allBytes+size

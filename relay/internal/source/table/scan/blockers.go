@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -20,14 +20,14 @@ type blockerCheck struct {
 	digests []string // the results of Table.BlockerDigests
 }
 
-// newBlockers returns relay.Fetched.Doubts: rows that block their key without the relay knowing, usually because a
+// newBlockers returns event.Fetched.Doubts: rows that block their key without the relay knowing, usually because a
 // lane's former owner has marked them late. It runs after the batch is read and before it is returned, so a row that
 // began to block before the read is seen here.
 //
 // Without late commits, such a row was new at the last check, or is newer. So each check starts at the oldest new row of
 // the one before. With late commits it may be anywhere, so a state's rows are all read whenever their digest has changed.
-func (s *Scanner) newBlockers(ctx context.Context, db DB, r *read, batch []row) (doubts []relay.Doubt, err error) {
-	if len(batch) == 0 || r.fetch.HeadsOnly || r.Layout.Columns.Status == "" || r.Key == "NULL" || r.Layout.Options.Claim == relay.ClaimRows {
+func (s *Scanner) newBlockers(ctx context.Context, db DB, r *read, batch []row) (doubts []event.Doubt, err error) {
+	if len(batch) == 0 || r.fetch.HeadsOnly || r.Layout.Columns.Status == "" || r.Key == "NULL" || r.Layout.Options.Claim == event.ClaimRows {
 		return nil, nil
 	}
 	digests, err := r.readDigests(ctx, db)
@@ -38,7 +38,7 @@ func (s *Scanner) newBlockers(ctx context.Context, db DB, r *read, batch []row) 
 	if err != nil {
 		return nil, err
 	}
-	heads, inBatch := map[string]relay.RowID{}, map[uint64]bool{}
+	heads, inBatch := map[string]event.RowID{}, map[uint64]bool{}
 	if len(blockers) > 0 {
 		for i := range batch {
 			inBatch[batch[i].number] = true
@@ -56,7 +56,7 @@ func (s *Scanner) newBlockers(ctx context.Context, db DB, r *read, batch []row) 
 		case blocked, busy, len(doubts) == maxReported, inBatch[b.number]:
 			low = min(low, b.number) // It may have to be reported later.
 		default:
-			doubts = append(doubts, relay.Doubt{Row: b.event.Row, Key: *b.event.Key, State: b.event.State})
+			doubts = append(doubts, event.Doubt{Row: b.event.Row, Key: *b.event.Key, State: b.event.State})
 		}
 	}
 	s.blockers = blockerCheck{low, digests}
@@ -78,7 +78,7 @@ func (t *Table) readBlockers(ctx context.Context, db DB, last blockerCheck, dige
 		next = math.MaxUint64
 	} else if t.FindsOldest {
 		selects = append(selects, fmt.Sprintf("SELECT '%[1]s', COALESCE((SELECT %[2]s FROM %[3]s WHERE %[4]s ORDER BY %[2]s LIMIT 1), (SELECT MAX(%[2]s) FROM %[5]s)), NULL",
-			relay.StateNew, t.ID, t.New.From, t.Backlog, t.Name))
+			event.StateNew, t.ID, t.New.From, t.Backlog, t.Name))
 	}
 	add := func(state, where string) {
 		selects = append(selects, fmt.Sprintf("SELECT %[1]s, %[2]s, %[3]s FROM %[4]s WHERE %[5]s AND %[3]s IS NOT NULL%[6]s",
@@ -89,13 +89,13 @@ func (t *Table) readBlockers(ctx context.Context, db DB, last blockerCheck, dige
 		where := b.Condition
 		switch {
 		case t.LateCommits && (last.digests == nil || last.digests[i] != digests[i]):
-		case !t.LateCommits && b.State == relay.StateSending: // Claims are few at any time, and a row of any age may be claimed.
+		case !t.LateCommits && b.State == event.StateSending: // Claims are few at any time, and a row of any age may be claimed.
 		case last.low == math.MaxUint64:
 			continue
 		default:
 			where += fmt.Sprintf(" AND %s >= %s", t.ID, t.IDs.Literal(last.low))
 		}
-		if t.LiveBlockers != "" && b.State != relay.StateDead {
+		if t.LiveBlockers != "" && b.State != event.StateDead {
 			live += fmt.Sprintf(" WHEN %s THEN '%s'", where, b.State)
 		} else {
 			add("'"+string(b.State)+"'", where)
@@ -118,13 +118,13 @@ func (t *Table) readBlockers(ctx context.Context, db DB, last blockerCheck, dige
 		if err := rows.Scan(&b.event.State, &id, &b.event.Key); err != nil {
 			return nil, 0, err
 		}
-		if b.event.Row = relay.RowID(id.String); !id.Valid { // The table is empty.
+		if b.event.Row = event.RowID(id.String); !id.Valid { // The table is empty.
 			continue
 		}
 		if b.number, err = t.IDs.Number(b.event.Row); err != nil {
 			return nil, 0, err
 		}
-		if b.event.State == relay.StateNew {
+		if b.event.State == event.StateNew {
 			next = b.number
 		} else {
 			blockers = append(blockers, b)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -22,7 +22,7 @@ const (
 )
 
 type surveyed struct {
-	id      relay.RowID
+	id      event.RowID
 	number  uint64
 	class   class
 	key     string // with classBlocked

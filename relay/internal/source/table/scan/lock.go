@@ -6,13 +6,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Lock is Fetch for relays that compete for rows, on a database with FOR UPDATE SKIP LOCKED. It locks the events that it
 // returns. eventID is the SQL for a row's event id, and stamp is the database's time as Table.Columns gives it.
-func (s *Scanner) Lock(ctx context.Context, tx *sql.Tx, t *Table, eventID string, f relay.Fetch) (got relay.Fetched, stamp string, err error) {
+func (s *Scanner) Lock(ctx context.Context, tx *sql.Tx, t *Table, eventID string, f event.Fetch) (got event.Fetched, stamp string, err error) {
 	r, err := s.begin(t, f)
 	if err != nil {
 		return got, "", err
@@ -26,14 +25,14 @@ func (s *Scanner) Lock(ctx context.Context, tx *sql.Tx, t *Table, eventID string
 		return err
 	})
 	if !valid || len(due) == 0 {
-		return relay.Fetched{More: !valid}, "", err
+		return event.Fetched{More: !valid}, "", err
 	}
 	r.dropBehindLocked(due)
 	batch, more := s.batch(r)
 	if len(batch) > 0 {
 		stamp = batch[len(batch)-1].stamp
 	}
-	return relay.Fetched{Events: events(batch), More: more}, stamp, nil
+	return event.Fetched{Events: events(batch), More: more}, stamp, nil
 }
 
 // listDue reads the due rows without locks or payloads, since SKIP LOCKED does not say what it skips.
@@ -73,25 +72,25 @@ func (r *read) dropBehindLocked(due []row) {
 	if len(due) == 0 {
 		return
 	}
-	locked, free := map[relay.RowID]bool{}, map[relay.RowID]bool{}
+	locked, free := map[event.RowID]bool{}, map[event.RowID]bool{}
 	for i := range due {
 		locked[due[i].event.Row] = true
 	}
 	all := slices.Concat(due, r.rows)
 	slices.SortFunc(all, byNumber)
-	for _, e := range r.Layout.Claims.Skip(events(all), locked, markerr.ErrLocked) {
+	for _, e := range r.Layout.Claims.Skip(events(all), locked, event.ErrLocked) {
 		free[e.Row] = true
 	}
 	r.rows = slices.DeleteFunc(r.rows, func(next row) bool { return !free[next.event.Row] })
 }
 
 // Claimed adds events to a result once their claim is written.
-func Claimed(got *relay.Fetched, evs []*relay.Event, token string) {
+func Claimed(got *event.Fetched, evs []*event.Event, token string) {
 	for _, e := range evs {
-		if e.State == relay.StateSending {
+		if e.State == event.StateSending {
 			got.Reclaimed++
 		}
-		e.State, e.Claim = relay.StateSending, token
+		e.State, e.Claim = event.StateSending, token
 	}
 	got.Events = append(got.Events, evs...)
 }

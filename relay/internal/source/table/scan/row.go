@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
 
@@ -48,8 +48,8 @@ func (c *rowReader) read(rows *sql.Rows) (r row, err error) {
 			return r, err
 		}
 	}
-	r = row{part: c.part, stamp: c.stamp.String, event: relay.Event{
-		Row: relay.RowID(c.row), State: relay.State(c.state.String), ID: c.eventID.String, Tag: c.tag.String,
+	r = row{part: c.part, stamp: c.stamp.String, event: event.Event{
+		Row: event.RowID(c.row), State: event.State(c.state.String), ID: c.eventID.String, Tag: c.tag.String,
 		AggregateType: c.aggregateType.String, AggregateID: c.aggregateID.String, Type: c.eventType.String,
 		Topic: c.topic.String, Payload: c.payload, RetryCount: c.attempts,
 	}}
@@ -57,7 +57,7 @@ func (c *rowReader) read(rows *sql.Rows) (r row, err error) {
 	if c.key.Valid {
 		e.Key = new(c.key.String)
 	}
-	e.Headers, e.Malformed = relay.DecodeHeaders(c.headers)
+	e.Headers, e.Malformed = event.DecodeHeaders(c.headers)
 	if r.number, err = c.table.IDs.Number(e.Row); err != nil {
 		return r, err
 	}

@@ -24,7 +24,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -54,13 +54,13 @@ type Scanner struct {
 // read is the state of one call.
 type read struct {
 	*Table
-	fetch      relay.Fetch
+	fetch      event.Fetch
 	rule       schedule.Rule
 	began      time.Time
 	page       int      // the LIMIT of each part
 	timedPage  int      // the LIMIT of the part for scheduled rows
 	busy       []uint64 // ascending
-	remembered map[relay.RowID]sqlstore.Retry
+	remembered map[event.RowID]sqlstore.Retry
 	blocked    keyList
 
 	skips     skips
@@ -71,26 +71,26 @@ type read struct {
 	moreScheduled bool   // the part for scheduled rows has not returned them all
 }
 
-// Fetch implements relay.Store.Fetch, apart from writing claims. If it spends its time on rows that the relay cannot
+// Fetch implements event.Store.Fetch, apart from writing claims. If it spends its time on rows that the relay cannot
 // send, it returns no events and says that there are more.
-func (s *Scanner) Fetch(ctx context.Context, db DB, t *Table, f relay.Fetch) (relay.Fetched, error) {
+func (s *Scanner) Fetch(ctx context.Context, db DB, t *Table, f event.Fetch) (event.Fetched, error) {
 	r, err := s.begin(t, f)
 	if err != nil {
-		return relay.Fetched{}, err
+		return event.Fetched{}, err
 	}
 	if valid, err := s.search(ctx, db, r); !valid {
-		return relay.Fetched{More: true}, err
+		return event.Fetched{More: true}, err
 	}
 	batch, more := s.batch(r)
-	got := relay.Fetched{Events: events(batch), More: more}
+	got := event.Fetched{Events: events(batch), More: more}
 	if got.Doubts, err = s.newBlockers(ctx, db, r, batch); err != nil {
-		return relay.Fetched{}, err
+		return event.Fetched{}, err
 	}
 	return got, nil
 }
 
 // Peek reports whether a Fetch would return an event, and otherwise whether it would say that there are more.
-func (s *Scanner) Peek(ctx context.Context, db DB, t *Table, f relay.Fetch) (due, more bool, err error) {
+func (s *Scanner) Peek(ctx context.Context, db DB, t *Table, f event.Fetch) (due, more bool, err error) {
 	r, err := s.begin(t, f)
 	if err != nil {
 		return false, false, err
@@ -102,7 +102,7 @@ func (s *Scanner) Peek(ctx context.Context, db DB, t *Table, f relay.Fetch) (due
 }
 
 // Own implements table.Scanner. What was stepped over may be in the new lanes.
-func (s *Scanner) Own(ctx context.Context, _ []relay.OwnLane) error {
+func (s *Scanner) Own(ctx context.Context, _ []event.OwnLane) error {
 	s.sizer.leftOut = leftOut{}
 	return s.Rescan(ctx)
 }
@@ -125,10 +125,10 @@ func (s *Scanner) now() time.Time {
 
 func (s *Scanner) limits() Limits { return cmp.Or(s.Limits, DefaultLimits) }
 
-func (s *Scanner) begin(t *Table, f relay.Fetch) (*read, error) {
+func (s *Scanner) begin(t *Table, f event.Fetch) (*read, error) {
 	f = t.Layout.Lookahead.Begin(f)
 	r := &read{Table: t, fetch: f, rule: t.Layout.Rule, began: s.now(), page: s.sizer.page(f), remembered: t.Layout.Retries.Snapshot(), horizon: math.MaxUint64}
-	r.timedPage = s.sizer.page(relay.Fetch{Limit: max(f.Limit, schedule.MinPage), MaxBytes: f.MaxBytes})
+	r.timedPage = s.sizer.page(event.Fetch{Limit: max(f.Limit, schedule.MinPage), MaxBytes: f.MaxBytes})
 	r.busy = make([]uint64, 0, len(f.Busy)+len(r.remembered))
 	for _, id := range f.Busy {
 		n, err := t.IDs.Number(id)

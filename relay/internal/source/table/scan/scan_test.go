@@ -9,14 +9,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // These tests cover the parts without I/O. The drivers' tests and relaytest.RunStore run the statements.
 
 func TestIDs_KeepTheOrderOfSignedAndUnsignedColumns(t *testing.T) {
 	t.Parallel()
-	for ids, rows := range map[IDs][]relay.RowID{
+	for ids, rows := range map[IDs][]event.RowID{
 		{}:               {"-9223372036854775808", "-1", "0", "1", "9223372036854775807"},
 		{Unsigned: true}: {"0", "1", "9223372036854775808", "18446744073709551615"},
 	} {
@@ -34,11 +34,11 @@ func TestIDs_KeepTheOrderOfSignedAndUnsignedColumns(t *testing.T) {
 }
 
 func testRow(number uint64, key string, size int) row {
-	return row{number: number, event: relay.Event{Row: relay.RowID(strconv.FormatUint(number, 10)), Key: &key, Payload: make([]byte, size)}}
+	return row{number: number, event: event.Event{Row: event.RowID(strconv.FormatUint(number, 10)), Key: &key, Payload: make([]byte, size)}}
 }
 
 func batchOf(z *sizer, limit int, horizon uint64, rows ...row) (numbers []uint64, more bool) {
-	batch, more := z.batch(&read{fetch: relay.Fetch{Limit: limit, MaxBytes: 10_000}, horizon: horizon, rows: rows})
+	batch, more := z.batch(&read{fetch: event.Fetch{Limit: limit, MaxBytes: 10_000}, horizon: horizon, rows: rows})
 	for i := range batch {
 		numbers = append(numbers, batch[i].number)
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -26,16 +26,16 @@ func Token(key string) []byte {
 
 // keyList caches the SQL lists of the blocked keys and their heads, which stay the same over many reads.
 type keyList struct {
-	blocked       []relay.Blocked
+	blocked       []event.Blocked
 	tokens, heads string
 }
 
 // is compares by identity, since the relay makes a new slice after each change.
-func (k *keyList) is(blocked []relay.Blocked) bool {
+func (k *keyList) is(blocked []event.Blocked) bool {
 	return len(k.blocked) == len(blocked) && (len(blocked) == 0 || &k.blocked[0] == &blocked[0])
 }
 
-func (k *keyList) set(ids IDs, blocked []relay.Blocked) error {
+func (k *keyList) set(ids IDs, blocked []event.Blocked) error {
 	var heads []uint64
 	for _, b := range blocked {
 		if b.Head == "" { // The key waits behind a row that is dated ahead.
@@ -48,7 +48,7 @@ func (k *keyList) set(ids IDs, blocked []relay.Blocked) error {
 		heads = append(heads, head)
 	}
 	k.blocked, k.heads = blocked, cmp.Or(ids.List(heads), "NULL")
-	k.tokens = db.Join(blocked, ",", func(b relay.Blocked) string { return fmt.Sprintf("x'%x'", Token(b.Key)) })
+	k.tokens = db.Join(blocked, ",", func(b event.Blocked) string { return fmt.Sprintf("x'%x'", Token(b.Key)) })
 	return nil
 }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -23,7 +23,7 @@ type Table struct {
 	ByID string
 	// Columns is the select list that rowReader scans.
 	Columns string
-	// Key is a row's ordering key, KeyToken is its Token, and Lane is its relay.LaneOf.
+	// Key is a row's ordering key, KeyToken is its Token, and Lane is its event.LaneOf.
 	Key, KeyToken, Lane string
 
 	// New are the due rows that have not failed. If Retries is empty, the due rows that have are among them.
@@ -83,7 +83,7 @@ type Source struct {
 type IDs struct{ Unsigned bool }
 
 // Number returns the number of a row.
-func (d IDs) Number(id relay.RowID) (n uint64, err error) {
+func (d IDs) Number(id event.RowID) (n uint64, err error) {
 	if d.Unsigned {
 		n, err = strconv.ParseUint(string(id), 10, 64)
 	} else {

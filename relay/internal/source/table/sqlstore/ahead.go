@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 )
 
 // StateAhead selects, in a filter, the new rows that are neither due nor scheduled. They block their keys.
-const StateAhead relay.State = "AHEAD"
+const StateAhead event.State = "AHEAD"
 
 func (a *Admin) ahead() string { return cmp.Or(a.Is.Ahead, "FALSE") }
 
@@ -32,7 +32,7 @@ func (a *Admin) aheadIDs(ctx context.Context, by time.Duration, limit int) (ids 
 		return nil, nil
 	}
 	rows, err := a.Query(ctx, fmt.Sprintf("SELECT n FROM (SELECT %s AS n, CASE WHEN %s THEN 1 END AS ahead FROM %s WHERE %s LIMIT %d) x WHERE ahead = 1 LIMIT %d",
-		a.Row, a.aheadBy(by), a.newSource(ctx, limit), a.is(relay.StateNew), limit*WindowFactor, limit))
+		a.Row, a.aheadBy(by), a.newSource(ctx, limit), a.is(event.StateNew), limit*WindowFactor, limit))
 	for _, r := range rows {
 		ids = append(ids, r[0].String)
 	}
@@ -46,7 +46,7 @@ func (a *Admin) AnyAhead(ctx context.Context, d time.Duration) (bool, error) {
 }
 
 // ListAhead returns some rows that block their keys for over a second because they are not due, in sending order.
-func (a *Admin) ListAhead(ctx context.Context) (rows []relay.EventRow, err error) {
+func (a *Admin) ListAhead(ctx context.Context) (rows []event.EventRow, err error) {
 	ids, err := a.aheadIDs(ctx, schedule.MinDelay, batchRows)
 	if len(ids) == 0 {
 		return nil, err
@@ -54,7 +54,7 @@ func (a *Admin) ListAhead(ctx context.Context) (rows []relay.EventRow, err error
 	if ids, err = a.Sorted(ctx, ids); err != nil {
 		return nil, err
 	}
-	err = a.read(ctx, ids, a.ahead(), false, func(row *relay.EventRow) error {
+	err = a.read(ctx, ids, a.ahead(), false, func(row *event.EventRow) error {
 		if row.BlocksKey {
 			rows = append(rows, *row)
 		}
@@ -77,17 +77,17 @@ func (a *Admin) addAheadKeys(ctx context.Context, keys map[string]int64, limit i
 }
 
 // StillNotDue returns those of the rows that wait for their time.
-func (a *Admin) StillNotDue(ctx context.Context, rows []relay.RowID) (map[relay.RowID]bool, error) {
+func (a *Admin) StillNotDue(ctx context.Context, rows []event.RowID) (map[event.RowID]bool, error) {
 	ids := make([]string, len(rows))
 	for i, row := range rows {
 		ids[i] = string(row)
 	}
 	where, args := a.LookUp(ids)
 	ids, err := a.ids(ctx, fmt.Sprintf("%s WHERE %s AND %s", cmp.Or(a.IDSource, a.Table), where,
-		opaque(a.is(relay.StateNew, relay.StateFailed)+" AND NOT ("+a.Due+")")), args...)
-	waiting := make(map[relay.RowID]bool, len(ids))
+		opaque(a.is(event.StateNew, event.StateFailed)+" AND NOT ("+a.Due+")")), args...)
+	waiting := make(map[event.RowID]bool, len(ids))
 	for _, id := range ids {
-		waiting[relay.RowID(id)] = true
+		waiting[event.RowID(id)] = true
 	}
 	return waiting, err
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const (
@@ -24,21 +24,21 @@ type Window struct {
 
 // Listing is a result of Browse. It can be short, or empty, and still have a successor.
 type Listing struct {
-	Rows    []relay.EventRow // without payloads and headers
+	Rows    []event.EventRow // without payloads and headers
 	Next    string           // "" at the end of the table
 	Scanned int
 }
 
 // Browse returns up to f.Limit events, newest first. Conditions that have no index are computed in the select list,
 // so that LIMIT bounds the rows read, not only the rows found. Unlike in a repair, f.Topic also selects by SentTo.
-func (a *Admin) Browse(ctx context.Context, f relay.Filter, w Window) (Listing, error) {
+func (a *Admin) Browse(ctx context.Context, f event.Filter, w Window) (Listing, error) {
 	reversed := *a
 	reversed.descending = true
 	page, err := reversed.browse(ctx, f, w)
 	return page, during("list events", err)
 }
 
-func (a *Admin) browse(ctx context.Context, f relay.Filter, w Window) (page Listing, err error) {
+func (a *Admin) browse(ctx context.Context, f event.Filter, w Window) (page Listing, err error) {
 	q, err := a.planBrowse(ctx, f)
 	if err != nil {
 		return page, err
@@ -53,7 +53,7 @@ func (a *Admin) browse(ctx context.Context, f relay.Filter, w Window) (page List
 		if err != nil {
 			return page, err
 		}
-		var found map[string]relay.EventRow
+		var found map[string]event.EventRow
 		loaded := 0
 		for i, row := range batch {
 			if i == loaded {
@@ -98,13 +98,13 @@ type browsePlan struct {
 	columns                    []SortColumn
 }
 
-func (a *Admin) planBrowse(ctx context.Context, f relay.Filter) (q browsePlan, err error) {
-	only := func(s relay.State) bool { return slices.Equal(f.States, []relay.State{s}) }
-	rare := len(f.States) > 0 && !slices.ContainsFunc(f.States, func(s relay.State) bool {
-		return s == relay.StateNew || s == relay.StateSent || s == relay.StateUnknown || s == relay.StateScheduled && !a.isPlain()
+func (a *Admin) planBrowse(ctx context.Context, f event.Filter) (q browsePlan, err error) {
+	only := func(s event.State) bool { return slices.Equal(f.States, []event.State{s}) }
+	rare := len(f.States) > 0 && !slices.ContainsFunc(f.States, func(s event.State) bool {
+		return s == event.StateNew || s == event.StateSent || s == event.StateUnknown || s == event.StateScheduled && !a.isPlain()
 	})
 	// Candidates lists these by id.
-	listed := rare && !a.isPlain() || only(relay.StateUnknown) && (a.StatusChecked || a.StatusSource != "")
+	listed := rare && !a.isPlain() || only(event.StateUnknown) && (a.StatusChecked || a.StatusSource != "")
 	fields := f
 	if !listed {
 		fields.States = nil
@@ -122,7 +122,7 @@ func (a *Admin) planBrowse(ctx context.Context, f relay.Filter) (q browsePlan, e
 	switch q.test += " AND " + a.inStates(f); {
 	case len(f.EventIDs) > 0, listed:
 		q.indexed, q.test = q.test, "TRUE"
-	case rare, only(relay.StateNew):
+	case rare, only(event.StateNew):
 		from, order, err := a.source(ctx, f.States...)
 		if from != a.Table || a.StatusSource != "" {
 			q.from, q.order, q.indexed = from, cmp.Or(order, a.Row)+" DESC", a.is(f.States...)
@@ -133,13 +133,13 @@ func (a *Admin) planBrowse(ctx context.Context, f relay.Filter) (q browsePlan, e
 }
 
 // SentTo reports whether a row is sent, and its receipt names the topic. A routed event has its topic nowhere else.
-func SentTo(row *relay.EventRow, topic string) bool {
-	return row.State == relay.StateSent && row.Receipt != nil && row.Receipt.Topic == topic
+func SentTo(row *event.EventRow, topic string) bool {
+	return row.State == event.StateSent && row.Receipt != nil && row.Receipt.Topic == topic
 }
 
 // mayHaveTopic is the condition for rows that may name a topic, or have been sent to it. It has no parameters.
 func (a *Admin) mayHaveTopic(ctx context.Context, topic string) string {
-	named, f := "FALSE", relay.Filter{Topic: topic}
+	named, f := "FALSE", event.Filter{Topic: topic}
 	if !a.isPlain() {
 		if condition, _, err := a.Mapped.Candidates(ctx, f); err == nil { // It fails if rows name no topic.
 			named = condition
@@ -180,14 +180,14 @@ func (a *Admin) examine(ctx context.Context, q browsePlan, after []string, limit
 }
 
 // summaries returns, by row id, the candidates that still exist and match the filter.
-func (a *Admin) summaries(ctx context.Context, f relay.Filter, ids []string) (map[string]relay.EventRow, error) {
+func (a *Admin) summaries(ctx context.Context, f event.Filter, ids []string) (map[string]event.EventRow, error) {
 	topic := f.Topic
 	if a.Columns.KafkaTopic == "" && a.isPlain() { // The SQL has decided.
 		topic = ""
 	}
 	f.Topic = ""
-	found, matches := map[string]relay.EventRow{}, a.matcher(f)
-	return found, a.read(ctx, ids, a.inStates(f), false, func(row *relay.EventRow) error {
+	found, matches := map[string]event.EventRow{}, a.matcher(f)
+	return found, a.read(ctx, ids, a.inStates(f), false, func(row *event.EventRow) error {
 		if row.Headers = nil; (matches == nil || matches(row)) && (topic == "" || row.Topic == topic || SentTo(row, topic)) {
 			found[string(row.Row)] = *row
 		}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/postrider/postrider/internal/cascade"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // CheckCascade fails if deleting rows of the table would delete other rows, unless the user allows that.
@@ -29,7 +29,7 @@ func RefuseCascade(ctx context.Context, query cascade.Query, d outbox.Dialect, t
 	if found == "" {
 		return err
 	}
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + table, Reason: "deleting its rows would also delete rows of " + found,
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + table, Reason: "deleting its rows would also delete rows of " + found,
 		Fix: "to keep all rows, use neither retention nor relay.after_send: delete\n" +
 			"to keep the referencing rows, declare the foreign key ON DELETE SET NULL\n" +
 			"if those rows should be deleted with their events, set outbox.cascade: allow\n" +

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // batchRows bounds the rows that one transaction changes.
@@ -14,8 +14,8 @@ const batchRows = 1_000
 
 var errNoStatus = errors.New("the table has no status column: restart the relay to retry events; deleting a row loses its event for good")
 
-// Retry implements relay.Admin.
-func (a *Admin) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, skipped int64, err error) {
+// Retry implements event.Admin.
+func (a *Admin) Retry(ctx context.Context, f event.Filter, dryRun bool) (done, skipped int64, err error) {
 	states, retry := retriable(f), changeFunc(func(ctx context.Context, ids []string, condition string) (int64, error) {
 		return a.layout().Retry(ctx, ids, condition, "")
 	})
@@ -25,19 +25,19 @@ func (a *Admin) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, s
 	return a.change(ctx, f, states, retry, dryRun)
 }
 
-func retriable(f relay.Filter) []relay.State {
-	states := []relay.State{relay.StateFailed, relay.StateDead, relay.StateAbandoned}
+func retriable(f event.Filter) []event.State {
+	states := []event.State{event.StateFailed, event.StateDead, event.StateAbandoned}
 	if len(f.EventIDs) > 0 {
-		states = append(states, relay.StateDiscarded)
+		states = append(states, event.StateDiscarded)
 	}
 	return states
 }
 
-// Discard implements relay.Admin.
-func (a *Admin) Discard(ctx context.Context, f relay.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
-	states := []relay.State{relay.StateDead}
+// Discard implements event.Admin.
+func (a *Admin) Discard(ctx context.Context, f event.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
+	states := []event.State{event.StateDead}
 	if len(f.EventIDs) > 0 || len(f.States) > 0 { // a broad filter must not drop events that would still be delivered
-		states = append(states, relay.StateAbandoned)
+		states = append(states, event.StateAbandoned)
 	}
 	if !a.KeepsDiscarded() {
 		if err := a.CheckCascade(ctx); err != nil {
@@ -59,7 +59,7 @@ func (a *Admin) Discard(ctx context.Context, f relay.Filter, reason string, dryR
 
 // MakeDue returns the statement, for an operator to run later, that ends the delay of those rows that are then still waiting.
 func (a *Admin) MakeDue(ids []string) string {
-	return fmt.Sprintf("%s WHERE %s AND %s", a.makeDue(), a.RowIn(ids), a.is(relay.StateNew, relay.StateFailed))
+	return fmt.Sprintf("%s WHERE %s AND %s", a.makeDue(), a.RowIn(ids), a.is(event.StateNew, event.StateFailed))
 }
 
 func (a *Admin) makeDue() string { return a.set(a.Columns.NextRetryAt, a.Clock(a.Columns.NextRetryAt)) }
@@ -83,7 +83,7 @@ func (a *Admin) execute(ctx context.Context, privilege, statement string, ids []
 }
 
 // change applies a change to those rows of the filter that are in one of the states.
-func (a *Admin) change(ctx context.Context, f relay.Filter, states []relay.State, apply changeFunc, dryRun bool) (done, skipped int64, err error) {
+func (a *Admin) change(ctx context.Context, f event.Filter, states []event.State, apply changeFunc, dryRun bool) (done, skipped int64, err error) {
 	if !a.KeepsFailed() {
 		return 0, 0, errNoStatus
 	}
@@ -106,14 +106,14 @@ func (a *Admin) change(ctx context.Context, f relay.Filter, states []relay.State
 
 // skipped counts the filter's rows in other states. Unless the filter names ids or states it counts pending
 // rows only, because no index would keep it from reading every sent row.
-func (a *Admin) skipped(ctx context.Context, f relay.Filter, eligible []relay.State) (total int64, err error) {
-	groups := [][]relay.State{f.States}
+func (a *Admin) skipped(ctx context.Context, f event.Filter, eligible []event.State) (total int64, err error) {
+	groups := [][]event.State{f.States}
 	if len(f.EventIDs) == 0 { // each state has its own best source
-		states := []relay.State{relay.StateNew, relay.StateSending}
+		states := []event.State{event.StateNew, event.StateSending}
 		if len(f.States) > 0 {
 			states = slices.Compact(slices.Sorted(slices.Values(f.States)))
 		}
-		states = slices.DeleteFunc(states, func(s relay.State) bool { return slices.Contains(eligible, s) || s == relay.StateScheduled })
+		states = slices.DeleteFunc(states, func(s event.State) bool { return slices.Contains(eligible, s) || s == event.StateScheduled })
 		groups = slices.Collect(slices.Chunk(states, 1))
 	}
 	f.Limit = maxCounted
@@ -122,7 +122,7 @@ func (a *Admin) skipped(ctx context.Context, f relay.Filter, eligible []relay.St
 		if err != nil {
 			return 0, err
 		}
-		if l.pageRows = max(l.pageRows, maxCounted); len(f.EventIDs) == 0 && f.States[0] == relay.StateNew {
+		if l.pageRows = max(l.pageRows, maxCounted); len(f.EventIDs) == 0 && f.States[0] == event.StateNew {
 			l.from = a.newSource(ctx, maxCounted)
 		}
 		n, err := a.batches(ctx, l, func(ids []string) (int64, error) { return int64(len(ids)), nil })

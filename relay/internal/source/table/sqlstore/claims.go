@@ -7,8 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event/markerr"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const (
@@ -33,10 +32,10 @@ type Claims struct {
 // orderKey is a key, or a row without one.
 type orderKey struct {
 	key string
-	row relay.RowID
+	row event.RowID
 }
 
-func orderKeyOf(e *relay.Event) orderKey {
+func orderKeyOf(e *event.Event) orderKey {
 	if e.Key == nil {
 		return orderKey{row: e.Row}
 	}
@@ -44,13 +43,13 @@ func orderKeyOf(e *relay.Event) orderKey {
 }
 
 type heldRow struct {
-	markerr.Unclaimed
+	event.Unclaimed
 	retryAt time.Time
 	wait    time.Duration
 }
 
 // Begin excludes the waiting rows and their keys from a Fetch, and returns the rows that are due for another attempt.
-func (c *Claims) Begin(f relay.Fetch) (_ relay.Fetch, due []relay.RowID) {
+func (c *Claims) Begin(f event.Fetch) (_ event.Fetch, due []event.RowID) {
 	c.began, c.failed = time.Now(), false
 	if len(c.rows) == 0 {
 		return f, nil
@@ -61,7 +60,7 @@ func (c *Claims) Begin(f relay.Fetch) (_ relay.Fetch, due []relay.RowID) {
 	}
 	f.Busy, f.Blocked, f.Reopened = slices.Clip(f.Busy), slices.Clip(f.Blocked), slices.Clip(f.Reopened)
 	for k, h := range c.rows {
-		row, waits := relay.RowID(h.Row), h.retryAt.After(c.began)
+		row, waits := event.RowID(h.Row), h.retryAt.After(c.began)
 		if waits {
 			f.Busy = append(f.Busy, row)
 		} else {
@@ -70,16 +69,16 @@ func (c *Claims) Begin(f relay.Fetch) (_ relay.Fetch, due []relay.RowID) {
 		switch {
 		case k.row != "" || blocked[k.key]:
 		case waits:
-			f.Blocked = append(f.Blocked, relay.Blocked{Key: k.key, Head: row})
+			f.Blocked = append(f.Blocked, event.Blocked{Key: k.key, Head: row})
 		case !f.HeadsOnly:
-			f.Reopened = append(f.Reopened, relay.Blocked{Key: k.key, Head: row})
+			f.Reopened = append(f.Reopened, event.Blocked{Key: k.key, Head: row})
 		}
 	}
 	return f, due
 }
 
 // End completes a successful Fetch. It forgets the rows that were claimed or did not turn up again.
-func (c *Claims) End(got relay.Fetched) relay.Fetched {
+func (c *Claims) End(got event.Fetched) event.Fetched {
 	if len(c.rows) == 0 {
 		return got
 	}
@@ -98,19 +97,19 @@ func (c *Claims) End(got relay.Fetched) relay.Fetched {
 	return got
 }
 
-func (c *Claims) find(e *relay.Event) (heldRow, bool) {
+func (c *Claims) find(e *event.Event) (heldRow, bool) {
 	h, ok := c.rows[orderKeyOf(e)]
 	return h, ok && h.Row == string(e.Row)
 }
 
 // Holds reports whether this very row is waiting for another attempt.
-func (c *Claims) Holds(e *relay.Event) bool {
+func (c *Claims) Holds(e *event.Event) bool {
 	h, ok := c.find(e)
 	return ok && h.retryAt.After(c.began)
 }
 
 // List returns the rows that are set aside.
-func (c *Claims) List() (rows []markerr.Unclaimed) {
+func (c *Claims) List() (rows []event.Unclaimed) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, h := range c.rows {
@@ -119,13 +118,13 @@ func (c *Claims) List() (rows []markerr.Unclaimed) {
 	return rows
 }
 
-func (c *Claims) hold(e *relay.Event, cause error) {
+func (c *Claims) hold(e *event.Event, cause error) {
 	now := time.Now()
 	h, known := c.find(e)
 	if !known {
-		h = heldRow{Unclaimed: markerr.Unclaimed{Row: string(e.Row), Since: now}}
+		h = heldRow{Unclaimed: event.Unclaimed{Row: string(e.Row), Since: now}}
 	}
-	locked := errors.Is(cause, markerr.ErrLocked) || errors.Is(cause, markerr.ErrSkipped)
+	locked := errors.Is(cause, event.ErrLocked) || errors.Is(cause, event.ErrSkipped)
 	h.EventID, h.Err, h.Confirmed = e.ID, cause, !locked || now.Sub(h.Since) > lockGrace
 	h.wait = min(max(2*h.wait, firstClaimRetry), longestClaimRetry)
 	if h.Confirmed { // many such rows must leave time for the others
@@ -141,7 +140,7 @@ func (c *Claims) hold(e *relay.Event, cause error) {
 }
 
 // Skip sets aside the first skipped event of each key, and returns the events that are not behind one.
-func (c *Claims) Skip(evs []*relay.Event, skipped map[relay.RowID]bool, cause error) (free []*relay.Event) {
+func (c *Claims) Skip(evs []*event.Event, skipped map[event.RowID]bool, cause error) (free []*event.Event) {
 	stopped := map[orderKey]bool{}
 	for _, e := range evs {
 		switch k := orderKeyOf(e); {
@@ -158,18 +157,18 @@ func (c *Claims) Skip(evs []*relay.Event, skipped map[relay.RowID]bool, cause er
 
 // Claim calls try with parts of evs, in order, bisecting around the rows that the table rejects. try must have claimed
 // nothing if it returns a markerr.RejectedError. Any other error ends the search.
-func (c *Claims) Claim(evs []*relay.Event, try func([]*relay.Event) error) error {
+func (c *Claims) Claim(evs []*event.Event, try func([]*event.Event) error) error {
 	stopped, failures, began := map[orderKey]bool{}, 0, time.Now()
 	for todo := c.split(evs); len(todo) > 0; {
 		if len(stopped) > 0 && (failures >= maxClaimFailures || time.Since(began) > maxClaimSearch) {
 			break
 		}
-		part := slices.DeleteFunc(slices.Clone(todo[0]), func(e *relay.Event) bool { return stopped[orderKeyOf(e)] })
+		part := slices.DeleteFunc(slices.Clone(todo[0]), func(e *event.Event) bool { return stopped[orderKeyOf(e)] })
 		if todo = todo[1:]; len(part) == 0 {
 			continue
 		}
 		if err := try(part); err != nil {
-			if markerr.AsRejected(err) == nil {
+			if event.AsRejected(err) == nil {
 				return err
 			}
 			if failures++; len(part) > 1 {
@@ -188,7 +187,7 @@ func (c *Claims) Claim(evs []*relay.Event, try func([]*relay.Event) error) error
 }
 
 // split gives each row that was rejected before a part of its own.
-func (c *Claims) split(evs []*relay.Event) (parts [][]*relay.Event) {
+func (c *Claims) split(evs []*event.Event) (parts [][]*event.Event) {
 	from := 0
 	for i, e := range evs {
 		if h, ok := c.find(e); ok && h.Confirmed {

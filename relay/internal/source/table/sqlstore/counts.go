@@ -5,23 +5,23 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// Counts implements relay.Admin. The backlog age is that of the oldest row counted.
-func (a *Admin) Counts(ctx context.Context, bound int) (relay.Counts, error) {
+// Counts implements event.Admin. The backlog age is that of the oldest row counted.
+func (a *Admin) Counts(ctx context.Context, bound int) (event.Counts, error) {
 	bound = max(bound, 1)
 	c, anyAhead, err := a.countNew(ctx, bound)
 	if err != nil {
-		return relay.Counts{}, during("count events", err)
+		return event.Counts{}, during("count events", err)
 	}
 	for _, s := range []struct {
-		state relay.State
-		into  *relay.Count
-	}{{relay.StateSending, &c.Sending}, {relay.StateFailed, &c.Failed}, {relay.StateDead, &c.Dead}} {
+		state event.State
+		into  *event.Count
+	}{{event.StateSending, &c.Sending}, {event.StateFailed, &c.Failed}, {event.StateDead, &c.Dead}} {
 		n, age, err := a.count(ctx, s.state, bound)
 		if err != nil {
-			return relay.Counts{}, during("count events", err)
+			return event.Counts{}, during("count events", err)
 		}
 		*s.into, c.OldestPendingAge = n, max(c.OldestPendingAge, age)
 	}
@@ -35,31 +35,31 @@ func (a *Admin) Counts(ctx context.Context, bound int) (relay.Counts, error) {
 }
 
 // count counts the rows in a state other than new, and returns how long the oldest has been waiting.
-func (a *Admin) count(ctx context.Context, s relay.State, bound int) (relay.Count, time.Duration, error) {
-	l, err := a.listing(ctx, relay.Filter{States: []relay.State{s}}, "TRUE")
+func (a *Admin) count(ctx context.Context, s event.State, bound int) (event.Count, time.Duration, error) {
+	l, err := a.listing(ctx, event.Filter{States: []event.State{s}}, "TRUE")
 	if err != nil {
-		return relay.Count{}, 0, err
+		return event.Count{}, 0, err
 	}
 	created := a.micros(a.Columns.CreatedAt)
-	if s == relay.StateDead {
+	if s == event.StateDead {
 		created = "NULL"
 	}
 	rows, err := a.Query(ctx, fmt.Sprintf("SELECT count(*), min(created), %s FROM (SELECT %s AS created FROM %s WHERE %s LIMIT %d) x",
 		a.Now, created, l.from, l.where, bound+1))
 	if err != nil {
-		return relay.Count{}, 0, err
+		return event.Count{}, 0, err
 	}
 	return bounded(rows[0].Int(0), bound, true), rows[0].Age(1, 2), nil
 }
 
-func bounded(n int64, bound int, complete bool) relay.Count {
-	return relay.Count{Value: min(n, int64(bound)), Exact: complete && n <= int64(bound)}
+func bounded(n int64, bound int, complete bool) event.Count {
+	return event.Count{Value: min(n, int64(bound)), Exact: complete && n <= int64(bound)}
 }
 
 // countNew sets New, Scheduled and the age. It counts both in one pass, because a search for either would read all
 // rows of the other.
-func (a *Admin) countNew(ctx context.Context, bound int) (c relay.Counts, anyAhead bool, err error) {
-	l, err := a.listing(ctx, relay.Filter{States: []relay.State{relay.StateNew}}, "TRUE")
+func (a *Admin) countNew(ctx context.Context, bound int) (c event.Counts, anyAhead bool, err error) {
+	l, err := a.listing(ctx, event.Filter{States: []event.State{event.StateNew}}, "TRUE")
 	if err != nil {
 		return c, false, err
 	}

@@ -4,20 +4,20 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
 
-// Admin implements relay.Admin. A store builds one for each call; it is not safe for concurrent use.
+// Admin implements event.Admin. A store builds one for each call; it is not safe for concurrent use.
 type Admin struct {
 	Dialect
 	Indexes
-	Columns  relay.Columns // resolved
-	States   relay.States  // as SQL literals; "" for a state that the column cannot hold
+	Columns  event.Columns // resolved
+	States   event.States  // as SQL literals; "" for a state that the column cannot hold
 	SkipDead bool          // dead rows do not block their key
 	// Remembered lists the failed and dead rows of a table without a status column.
-	Remembered map[relay.State][]string
+	Remembered map[event.State][]string
 
 	// Query and Exec run one statement, within the statement timeout. Exec returns the number of rows changed.
 	Query func(ctx context.Context, query string, args ...any) ([]db.Row, error)
@@ -34,9 +34,9 @@ type Admin struct {
 	SQLState  func(error) string
 
 	// Decode, if set, converts a scanned event from its SQL text to what the relay publishes.
-	Decode func(*relay.Event)
+	Decode func(*event.Event)
 	// Encode, if set, does the reverse for a filter.
-	Encode func(relay.Filter) relay.Filter
+	Encode func(event.Filter) event.Filter
 
 	// Mapped is the layout of a table that is not plain.
 	Mapped Layout
@@ -50,12 +50,12 @@ type Admin struct {
 type Dialect struct {
 	Name    string // the table, quoted
 	Table   string // the same as a FROM item; an alias, if any, is t
-	Row     string // relay.RowID: an integer, unless Admin.Mapped is set
+	Row     string // event.RowID: an integer, unless Admin.Mapped is set
 	ID      string // Row without a cast, if it has one
 	Key     string // the ordering key
 	EventID string // as text, with its prefix
 	Payload string
-	Tag     string // relay.Event.Tag, or NULL
+	Tag     string // event.Event.Tag, or NULL
 	Now     string // in microseconds since 1970
 
 	// Is has the conditions of a plain table. The next three fields repeat some of them.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -46,7 +46,7 @@ func (a *Admin) Expiry(ctx context.Context, r Retention) (Expiry, error) {
 	c, now := &a.Columns, rows[0].Time(0)
 	expired := "FALSE"
 	if r.Sent > 0 {
-		expired = a.is(relay.StateSent) + " AND " + a.before(now.Add(-r.Sent), c.SentAt, c.UpdatedAt, c.CreatedAt)
+		expired = a.is(event.StateSent) + " AND " + a.before(now.Add(-r.Sent), c.SentAt, c.UpdatedAt, c.CreatedAt)
 	}
 	if cutoff := now.Add(-r.Dead); r.Dead > 0 {
 		expired += " OR " + a.layout().DeadBefore(cutoff, a.before(cutoff, c.UpdatedAt, c.CreatedAt))
@@ -111,7 +111,7 @@ func (e Expiry) Scan(ctx context.Context, after string, limit int) (Page, error)
 func (e Expiry) ScanDead(ctx context.Context, after string, limit int) (Page, error) {
 	a := e.a
 	if !a.isPlain() {
-		where, _, err := a.Mapped.Candidates(ctx, relay.Filter{States: []relay.State{relay.StateDead, relay.StateDiscarded}})
+		where, _, err := a.Mapped.Candidates(ctx, event.Filter{States: []event.State{event.StateDead, event.StateDiscarded}})
 		if err != nil {
 			return Page{}, err
 		}
@@ -132,7 +132,7 @@ func (e Expiry) scan(ctx context.Context, from, where, order, after string, limi
 	} else if after != "" {
 		values := layout.IDValues(after)
 		if values == nil {
-			return Page{}, e.a.notARow(relay.RowID(after))
+			return Page{}, e.a.notARow(event.RowID(after))
 		}
 		where += " AND " + e.a.beyond(layout.Shape().ID, values)
 	}
@@ -167,7 +167,7 @@ func (e Expiry) Delete(ctx context.Context, ids []string) (int64, error) {
 	}
 	left, err := a.ids(ctx, a.Table+" WHERE "+e.Where(ids))
 	if len(left) > 0 {
-		return 0, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + a.Name, Reason: "DELETE had no effect on expired rows",
+		return 0, &event.SetupError{Kind: event.SetupPermission, Thing: "table " + a.Name, Reason: "DELETE had no effect on expired rows",
 			Fix: "check the table's row security policies, rules and triggers"}
 	}
 	return 0, during("find expired rows", err)
@@ -194,12 +194,12 @@ func (e Expiry) delete(ctx context.Context, statement string, args []any) (int64
 	if err == nil {
 		return n, nil
 	}
-	refused := &relay.SetupError{Thing: "table " + e.a.Name, Reason: "cannot delete expired rows: " + err.Error(), Err: err}
+	refused := &event.SetupError{Thing: "table " + e.a.Name, Reason: "cannot delete expired rows: " + err.Error(), Err: err}
 	switch e.a.SQLState(err) {
 	case "42501":
-		refused.Kind, refused.Fix = relay.SetupPermission, db.Grant(ctx, e.a.DB(), e.a.Query, "DELETE", e.a.Name)
+		refused.Kind, refused.Fix = event.SetupPermission, db.Grant(ctx, e.a.DB(), e.a.Query, "DELETE", e.a.Name)
 	case "23503", "23001":
-		refused.Kind, refused.Fix = relay.SetupConflict, "to keep the referenced events, turn retention off or raise retention.sent\n"+
+		refused.Kind, refused.Fix = event.SetupConflict, "to keep the referenced events, turn retention off or raise retention.sent\n"+
 			"to delete them and keep the referencing rows, declare the foreign key ON DELETE SET NULL"
 	default:
 		return 0, during("delete expired rows", err)

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // FilterAdvice says how to keep a filter from scanning the table, or returns "" if it needs no further index.
-func (a *Admin) FilterAdvice(f relay.Filter) string {
+func (a *Admin) FilterAdvice(f event.Filter) string {
 	if !a.isPlain() {
 		var columns []string
 		for _, c := range a.Mapped.Shape().Order {
@@ -18,8 +18,8 @@ func (a *Admin) FilterAdvice(f relay.Filter) string {
 		}
 		return fmt.Sprintf("narrow the search with --since or --status, and index %s on (%s) or on the filtered column", a.Name, strings.Join(columns, ", "))
 	}
-	scans := func(s relay.State) bool {
-		return s == relay.StateSent || s == relay.StateNew || s == relay.StateUnknown
+	scans := func(s event.State) bool {
+		return s == event.StateSent || s == event.StateNew || s == event.StateUnknown
 	}
 	if len(f.EventIDs) > 0 || len(f.States) > 0 && !slices.ContainsFunc(f.States, scans) {
 		return ""

@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // BacklogByKey counts new rows by key. It reads a bounded part of the backlog, and reports whether that was all of it.
 func (a *Admin) BacklogByKey(ctx context.Context) (keys map[string]int64, complete bool, err error) {
-	l, err := a.listing(ctx, relay.Filter{States: []relay.State{relay.StateNew}}, "TRUE")
+	l, err := a.listing(ctx, event.Filter{States: []event.State{event.StateNew}}, "TRUE")
 	if err != nil {
 		return nil, false, err
 	}
@@ -27,14 +27,14 @@ func (a *Admin) BacklogByKey(ctx context.Context) (keys map[string]int64, comple
 
 // BacklogOfKey returns the first new rows of a key. Unlike List it reads only the part of the backlog that BacklogByKey
 // does, because no index serves a key.
-func (a *Admin) BacklogOfKey(ctx context.Context, key string, limit int) (rows []relay.EventRow, err error) {
-	l, err := a.listing(ctx, relay.Filter{Key: key, States: []relay.State{relay.StateNew}, Limit: limit}, "TRUE")
+func (a *Admin) BacklogOfKey(ctx context.Context, key string, limit int) (rows []event.EventRow, err error) {
+	l, err := a.listing(ctx, event.Filter{Key: key, States: []event.State{event.StateNew}, Limit: limit}, "TRUE")
 	if err != nil {
 		return nil, err
 	}
 	l.from = a.newSource(ctx, maxCounted)
 	_, err = a.batches(ctx, l, func(ids []string) (int64, error) {
-		return int64(len(ids)), a.read(ctx, ids, "TRUE", false, func(row *relay.EventRow) error {
+		return int64(len(ids)), a.read(ctx, ids, "TRUE", false, func(row *event.EventRow) error {
 			rows = append(rows, *row)
 			return nil
 		})
@@ -43,16 +43,16 @@ func (a *Admin) BacklogOfKey(ctx context.Context, key string, limit int) (rows [
 }
 
 // blocking lists the rows that can block a key, and those in other states.
-func (a *Admin) blocking(ctx context.Context, others ...relay.State) (listing, error) {
-	states := append(others, relay.StateFailed)
+func (a *Admin) blocking(ctx context.Context, others ...event.State) (listing, error) {
+	states := append(others, event.StateFailed)
 	if !a.SkipDead {
-		states = append(states, relay.StateDead)
+		states = append(states, event.StateDead)
 	}
-	return a.listing(ctx, relay.Filter{States: states}, "TRUE")
+	return a.listing(ctx, event.Filter{States: states}, "TRUE")
 }
 
 // blockedKeys reads up to limit of those rows.
-func (a *Admin) blockedKeys(ctx context.Context, limit int, others ...relay.State) (keys map[string]int64, rows int, err error) {
+func (a *Admin) blockedKeys(ctx context.Context, limit int, others ...event.State) (keys map[string]int64, rows int, err error) {
 	l, err := a.blocking(ctx, others...)
 	if err != nil {
 		return nil, 0, err
@@ -75,8 +75,8 @@ func (l listing) first(n int) string { return fmt.Sprintf("%s WHERE %s LIMIT %d"
 
 // NextDue returns the first new event that a relay could send now, without its payload. It returns nil if there is none
 // among a bounded number of rows.
-func (a *Admin) NextDue(ctx context.Context) (next *relay.EventRow, err error) {
-	l, err := a.listing(ctx, relay.Filter{States: []relay.State{StateDue}, Limit: 1}, "TRUE")
+func (a *Admin) NextDue(ctx context.Context) (next *event.EventRow, err error) {
+	l, err := a.listing(ctx, event.Filter{States: []event.State{StateDue}, Limit: 1}, "TRUE")
 	if err != nil {
 		return nil, err
 	}
@@ -90,11 +90,11 @@ func (a *Admin) NextDue(ctx context.Context) (next *relay.EventRow, err error) {
 	err = a.candidates(ctx, l, func(ids []string) (err error) {
 		if blocked == nil {
 			var rows int
-			if blocked, rows, err = a.blockedKeys(ctx, maxCounted, relay.StateSending); err != nil || rows == maxCounted {
+			if blocked, rows, err = a.blockedKeys(ctx, maxCounted, event.StateSending); err != nil || rows == maxCounted {
 				return cmp.Or(err, errEnough)
 			}
 		}
-		return a.read(ctx, ids, a.is(StateDue), false, func(row *relay.EventRow) error {
+		return a.read(ctx, ids, a.is(StateDue), false, func(row *event.EventRow) error {
 			switch visited++; {
 			case visited > maxCounted:
 				return errEnough

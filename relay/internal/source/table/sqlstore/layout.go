@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -16,13 +16,13 @@ type Layout interface {
 	// IDValues returns the literals of a row id's columns, or nil if no row can have that id.
 	IDValues(id string) []string
 	RowIn(ids []string) string
-	State(s relay.State) string
+	State(s event.State) string
 	CreatedFrom(t, now time.Time) string
 	// Candidates returns a condition that every row matching the filter's fields meets. Unless the layout is plain,
 	// other rows may meet it too. The filter's states only help to narrow it.
-	Candidates(ctx context.Context, f relay.Filter) (condition string, args []any, err error)
+	Candidates(ctx context.Context, f event.Filter) (condition string, args []any, err error)
 	// Read returns the rows that meet a condition, in any order.
-	Read(ctx context.Context, where string, payloads bool) ([]relay.EventRow, error)
+	Read(ctx context.Context, where string, payloads bool) ([]event.EventRow, error)
 	// CountKeys counts the rows of a query, given its text after FROM, by key and in total.
 	CountKeys(ctx context.Context, from string) (keys map[string]int64, rows int, err error)
 
@@ -109,13 +109,13 @@ func (a *Admin) KeepsFailed() bool { return !a.isPlain() || a.Columns.Status != 
 func (a *Admin) KeepsDiscarded() bool { return !a.isPlain() || a.Columns.LastError != "" }
 
 // Sent is the condition that a row was sent.
-func (a *Admin) Sent() string { return a.is(relay.StateSent) }
+func (a *Admin) Sent() string { return a.is(event.StateSent) }
 
 // NotMapped is the error for a filter on a field that the table lacks.
 func NotMapped(table, field string) error {
 	return tableUsage(table, "cannot filter by "+field+": the column is not mapped", "remove the filter, or set outbox.columns."+field)
 }
 
-func (a *Admin) notARow(id relay.RowID) error {
+func (a *Admin) notARow(id event.RowID) error {
 	return tableUsage(a.Name, fmt.Sprintf("row %q is not one of this table", string(id)), "use a row id, not an event id")
 }

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -30,9 +30,9 @@ type LogTable struct {
 	Types                map[string]string // full column types by name
 
 	// Snapshot opens a read view, calls opened, and then passes each unsent row to each.
-	Snapshot func(ctx context.Context, opened func() error, each func(*relay.Event) error) error
+	Snapshot func(ctx context.Context, opened func() error, each func(*event.Event) error) error
 	// SnapshotOf is Snapshot for a part of the table.
-	SnapshotOf func(ctx context.Context, scope Scope, opened func() error, each func(*relay.Event) error) error
+	SnapshotOf func(ctx context.Context, scope Scope, opened func() error, each func(*event.Event) error) error
 	// Demoted reports whether the server is read-only.
 	Demoted func(context.Context) (bool, error)
 }
@@ -50,7 +50,7 @@ const FixRenamed = "if it was renamed, set outbox.table to its new name, then ru
 
 // Renamed gives that advice if err says that the table does not exist.
 func Renamed(err error) error {
-	if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupNotFound {
+	if setup := event.AsSetup(err); setup != nil && setup.Kind == event.SetupNotFound {
 		setup.Fix, setup.Err = FixRenamed, &db.MissingError{Err: setup.Err}
 	}
 	return err

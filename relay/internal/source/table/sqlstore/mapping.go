@@ -5,16 +5,16 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 func tableUsage(table, reason, fix string) error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + table, Reason: reason, Fix: fix}
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + table, Reason: reason, Fix: fix}
 }
 
 // KeyExpr returns the ordering key: message_key, else aggregate_id. read renders a column, and NULL for "".
-func KeyExpr(c *relay.Columns, read func(column string) string) string {
+func KeyExpr(c *event.Columns, read func(column string) string) string {
 	if c.MessageKey == "" || c.AggregateID == "" {
 		return read(c.MessageKey + c.AggregateID)
 	}
@@ -22,16 +22,16 @@ func KeyExpr(c *relay.Columns, read func(column string) string) string {
 }
 
 // Written lists the columns that marks and claims write.
-func Written(c *relay.Columns) []string {
+func Written(c *event.Columns) []string {
 	return slices.DeleteFunc([]string{
 		c.Status, c.RetryCount, c.NextRetryAt, c.LastError, c.UpdatedAt, c.SentAt, c.KafkaTopic, c.KafkaPartition, c.KafkaOffset,
 	}, func(name string) bool { return name == "" })
 }
 
-// TagExpr returns the expression for relay.Event.Tag, or "" if the table has event ids of its own or a claim tells its
+// TagExpr returns the expression for event.Event.Tag, or "" if the table has event ids of its own or a claim tells its
 // events apart. ref describes a column.
-func TagExpr(engine outbox.Dialect, c *relay.Columns, claim relay.ClaimMode, ref func(column string) db.Ref) string {
-	if c.EventID != "" && c.EventID != c.ID || claim == relay.ClaimRows {
+func TagExpr(engine outbox.Dialect, c *event.Columns, claim event.ClaimMode, ref func(column string) db.Ref) string {
+	if c.EventID != "" && c.EventID != c.ID || claim == event.ClaimRows {
 		return ""
 	}
 	var columns []db.Ref

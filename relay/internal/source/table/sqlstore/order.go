@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func orderBy(columns []SortColumn, descending bool) string {
@@ -79,7 +79,7 @@ func (a *Admin) page(ctx context.Context, l listing, after []string, limit int) 
 }
 
 // position returns a row's sort values.
-func (a *Admin) position(ctx context.Context, id relay.RowID) ([]string, error) {
+func (a *Admin) position(ctx context.Context, id event.RowID) ([]string, error) {
 	values, shape := a.layout().IDValues(string(id)), a.layout().Shape()
 	switch {
 	case values == nil:

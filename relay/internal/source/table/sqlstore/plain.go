@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
 
@@ -37,22 +37,22 @@ func (a plain) RowIn(ids []string) string { return a.Row + " IN (" + strings.Joi
 
 func (a plain) CreatedFrom(t, now time.Time) string { return a.Since(max(0, now.Sub(t))) }
 
-func (a plain) State(s relay.State) string {
+func (a plain) State(s event.State) string {
 	if a.Columns.Status == "" {
 		switch s {
-		case relay.StateNew:
-			return "NOT " + a.is(relay.StateFailed, relay.StateDead)
-		case relay.StateFailed:
-			return "(" + a.Admin.RowIn(a.Remembered[s]) + " OR " + a.Is.ShowsFailure + ") AND NOT " + a.is(relay.StateDead)
+		case event.StateNew:
+			return "NOT " + a.is(event.StateFailed, event.StateDead)
+		case event.StateFailed:
+			return "(" + a.Admin.RowIn(a.Remembered[s]) + " OR " + a.Is.ShowsFailure + ") AND NOT " + a.is(event.StateDead)
 		}
 		return a.Admin.RowIn(a.Remembered[s])
 	}
-	if s == relay.StateNew && a.Is.FailedIsNew {
+	if s == event.StateNew && a.Is.FailedIsNew {
 		return a.Is.Pending + " AND (" + a.Is.ShowsFailure + ") IS NOT TRUE"
 	}
-	return cmp.Or(map[relay.State]string{
-		relay.StateNew: a.Is.Pending, relay.StateFailed: a.Is.ShowsFailure, relay.StateSending: a.Is.Claimed, relay.StateAbandoned: a.Is.Abandoned,
-		relay.StateSent: a.Is.Sent, relay.StateDead: a.Is.Dead, relay.StateDiscarded: a.Is.Discarded, relay.StateUnknown: a.Is.Unknown,
+	return cmp.Or(map[event.State]string{
+		event.StateNew: a.Is.Pending, event.StateFailed: a.Is.ShowsFailure, event.StateSending: a.Is.Claimed, event.StateAbandoned: a.Is.Abandoned,
+		event.StateSent: a.Is.Sent, event.StateDead: a.Is.Dead, event.StateDiscarded: a.Is.Discarded, event.StateUnknown: a.Is.Unknown,
 	}[s], "FALSE")
 }
 
@@ -65,7 +65,7 @@ func (a plain) attempts() string {
 
 // Candidates refuses a filter on an unmapped column: ignoring it would select too many rows, and matching nothing
 // would hide the mistake.
-func (a plain) Candidates(ctx context.Context, f relay.Filter) (condition string, args []any, err error) {
+func (a plain) Candidates(ctx context.Context, f event.Filter) (condition string, args []any, err error) {
 	if a.Encode != nil {
 		f = a.Encode(f)
 	}
@@ -92,7 +92,7 @@ func (a plain) Candidates(ctx context.Context, f relay.Filter) (condition string
 		}
 		parts = append(parts, term.sql())
 	}
-	if len(f.EventIDs) == 0 && slices.Equal(f.States, []relay.State{relay.StateUnknown}) {
+	if len(f.EventIDs) == 0 && slices.Equal(f.States, []event.State{event.StateUnknown}) {
 		ids, complete, err := new(UnknownScan).find(ctx, a.Admin)
 		if err != nil {
 			return "", nil, err
@@ -111,7 +111,7 @@ func (a plain) CountKeys(ctx context.Context, from string) (map[string]int64, in
 		if !r[0].Valid {
 			continue
 		}
-		e := relay.Event{Key: &r[0].String}
+		e := event.Event{Key: &r[0].String}
 		if a.Decode != nil {
 			a.Decode(&e)
 		}
@@ -120,13 +120,13 @@ func (a plain) CountKeys(ctx context.Context, from string) (map[string]int64, in
 	return keys, len(rows), err
 }
 
-func (a plain) Read(ctx context.Context, where string, payloads bool) ([]relay.EventRow, error) {
+func (a plain) Read(ctx context.Context, where string, payloads bool) ([]event.EventRow, error) {
 	payload := "NULL"
 	if payloads {
 		payload = a.Payload
 	}
 	var states []state.Branch
-	for _, s := range []relay.State{relay.StateNew, relay.StateFailed, relay.StateSending, relay.StateSent, relay.StateDead, relay.StateDiscarded} {
+	for _, s := range []event.State{event.StateNew, event.StateFailed, event.StateSending, event.StateSent, event.StateDead, event.StateDiscarded} {
 		states = append(states, state.Branch{Condition: a.is(s), State: s})
 	}
 	var list []string
@@ -137,7 +137,7 @@ func (a plain) Read(ctx context.Context, where string, payloads bool) ([]relay.E
 	text := func(column string) int { return add(a.Text(column)) }
 	at := func(column string) int { return add(a.micros(column)) }
 	c := &a.Columns
-	row, name, key, body, attempts, now := add(a.Row), add(state.Case(relay.StateUnknown, states...)), add(a.Key), add(payload), add(a.attempts()), add(a.Now)
+	row, name, key, body, attempts, now := add(a.Row), add(state.Case(event.StateUnknown, states...)), add(a.Key), add(payload), add(a.attempts()), add(a.Now)
 	id, aggregateType, aggregateID, eventType := add(a.EventID), text(c.AggregateType), text(c.AggregateID), text(c.EventType)
 	topic, headers, status, lastError := text(c.Topic), text(c.Headers), text(c.Status), text(c.LastError)
 	created, next, updated, sent := at(c.CreatedAt), at(c.NextRetryAt), at(c.UpdatedAt), at(c.SentAt)
@@ -147,20 +147,20 @@ func (a plain) Read(ctx context.Context, where string, payloads bool) ([]relay.E
 	if err != nil {
 		return nil, err
 	}
-	var out []relay.EventRow
+	var out []event.EventRow
 	for _, r := range rows {
-		e := relay.EventRow{
-			Event: relay.Event{
-				Row: relay.RowID(r[row].String), State: relay.State(r[name].String), ID: r[id].String,
+		e := event.EventRow{
+			Event: event.Event{
+				Row: event.RowID(r[row].String), State: event.State(r[name].String), ID: r[id].String,
 				AggregateType: r[aggregateType].String, AggregateID: r[aggregateID].String, Type: r[eventType].String,
 				Topic: r[topic].String, RetryCount: int(r.Int(attempts)), CreatedAt: r.Time(created),
 			},
 			Status: r[status].String, LastError: r[lastError].String, UpdatedAt: r.Time(updated), SentAt: r.Time(sent), BlocksKey: r[ahead].Valid,
 		}
-		if e.State == relay.StateDiscarded {
-			e.State, e.Discarded = relay.StateDead, true
+		if e.State == event.StateDiscarded {
+			e.State, e.Discarded = event.StateDead, true
 		}
-		if e.State != relay.StateDead {
+		if e.State != event.StateDead {
 			e.NextRetryAt = r.Time(next)
 		}
 		if r[key].Valid {
@@ -170,13 +170,13 @@ func (a plain) Read(ctx context.Context, where string, payloads bool) ([]relay.E
 			e.Payload = []byte(r[body].String)
 		}
 		if r[headers].Valid {
-			e.Headers, e.Malformed = relay.DecodeHeaders([]byte(r[headers].String))
+			e.Headers, e.Malformed = event.DecodeHeaders([]byte(r[headers].String))
 		}
 		if r[created].Valid {
 			e.Age = max(0, r.Time(now).Sub(e.CreatedAt))
 		}
 		if r[offset].Valid {
-			e.Receipt = &relay.Receipt{Topic: r[kafkaTopic].String, Partition: int32(r.Int(partition)), Offset: r.Int(offset)}
+			e.Receipt = &event.Receipt{Topic: r[kafkaTopic].String, Partition: int32(r.Int(partition)), Offset: r.Int(offset)}
 		}
 		if a.Decode != nil {
 			a.Decode(&e.Event)

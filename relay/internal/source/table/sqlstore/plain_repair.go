@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
 
@@ -66,9 +66,9 @@ func (a plain) Requeue(ctx context.Context, ids []string, condition string, addH
 // withReplayHeader edits the JSON as text, which preserves the order and spelling of the other headers.
 func withReplayHeader(text string) (string, bool) {
 	const member = `"` + ReplayHeader + `":"true"}`
-	headers, err := relay.DecodeHeaders([]byte(text))
+	headers, err := event.DecodeHeaders([]byte(text))
 	switch {
-	case err != nil, slices.ContainsFunc(headers, func(h relay.Header) bool { return h.Name == ReplayHeader }):
+	case err != nil, slices.ContainsFunc(headers, func(h event.Header) bool { return h.Name == ReplayHeader }):
 		return text, false
 	case len(headers) == 0:
 		return "{" + member, true
@@ -88,9 +88,9 @@ func (a plain) update(status, set string) string {
 }
 
 func (a plain) DeadBefore(_ time.Time, rowIsOld string) string {
-	unblocked := a.is(relay.StateDead, relay.StateDiscarded)
+	unblocked := a.is(event.StateDead, event.StateDiscarded)
 	if !a.SkipDead {
-		unblocked += " AND (" + a.is(relay.StateDiscarded) + " OR " + a.Key + " IS NULL)"
+		unblocked += " AND (" + a.is(event.StateDiscarded) + " OR " + a.Key + " IS NULL)"
 	}
 	return unblocked + " AND " + rowIsOld
 }

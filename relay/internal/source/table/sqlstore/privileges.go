@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -14,7 +14,7 @@ func (a *Admin) Needs(ctx context.Context, err error, privilege string) error {
 	if !db.Denied(err) {
 		return err
 	}
-	return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + a.Name, Reason: "cannot be changed: " + err.Error(), Err: err,
+	return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + a.Name, Reason: "cannot be changed: " + err.Error(), Err: err,
 		Fix: db.Grant(ctx, a.DB(), a.Query, privilege, a.Name)}
 }
 

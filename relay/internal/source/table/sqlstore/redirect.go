@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
@@ -16,13 +16,13 @@ import (
 // HasOwnTopic reports whether a column holds the topic and nothing else, so that changing it changes no record.
 func (a *Admin) HasOwnTopic() bool { return ownTopic(&a.Columns) && !a.layout().Shape().SharedTopic }
 
-func ownTopic(c *relay.Columns) bool {
+func ownTopic(c *event.Columns) bool {
 	shared := []string{c.ID, c.EventID, c.AggregateType, c.AggregateID, c.EventType, c.MessageKey, c.Payload, c.Headers, c.ContentType}
 	return c.Topic != "" && !slices.Contains(shared, c.Topic)
 }
 
 // KeepRedirect is the last_error that a sent mark writes: cleared, unless it holds the event's topic.
-func KeepRedirect(c *relay.Columns, lastError, cleared string) string {
+func KeepRedirect(c *event.Columns, lastError, cleared string) string {
 	if ownTopic(c) {
 		return cleared
 	}
@@ -47,12 +47,12 @@ func (a *Admin) redirected() string {
 }
 
 // readRouted is Layout.Read with the topics that operators chose, so that commands route an event as relays do.
-func (a *Admin) readRouted(ctx context.Context, where string, payloads bool) ([]relay.EventRow, error) {
+func (a *Admin) readRouted(ctx context.Context, where string, payloads bool) ([]event.EventRow, error) {
 	rows, err := a.layout().Read(ctx, where, payloads)
 	if !a.HasOwnTopic() {
 		for i := range rows {
 			topic := redirect.Topic(rows[i].LastError)
-			if rows[i].Topic = cmp.Or(topic, rows[i].Topic); topic != "" && rows[i].State == relay.StateSent {
+			if rows[i].Topic = cmp.Or(topic, rows[i].Topic); topic != "" && rows[i].State == event.StateSent {
 				rows[i].LastError = redirect.With("", topic) // The mark had to keep the note, and kept the old error with it.
 			}
 		}
@@ -61,7 +61,7 @@ func (a *Admin) readRouted(ctx context.Context, where string, payloads bool) ([]
 }
 
 // SetTopic stores the topic that an operator chose for an event, and leaves its state alone.
-func (a *Admin) SetTopic(ctx context.Context, row relay.RowID, topic string) error {
+func (a *Admin) SetTopic(ctx context.Context, row event.RowID, topic string) error {
 	c, ids := &a.Columns, []string{string(row)}
 	if a.HasOwnTopic() {
 		_, err := a.execute(ctx, a.Updating(c.Topic), a.set(c.Topic, a.DB().Literal(topic)), ids, "TRUE")
@@ -75,7 +75,7 @@ func (a *Admin) SetTopic(ctx context.Context, row relay.RowID, topic string) err
 	if c.LastError == "" {
 		return tableUsage(a.Name, "has no column for the topic of a redirected event", "set outbox.columns.topic or last_error")
 	}
-	return a.read(ctx, ids, "TRUE", false, func(e *relay.EventRow) error {
+	return a.read(ctx, ids, "TRUE", false, func(e *event.EventRow) error {
 		const fits = 255 // the error may already fill its column
 		text := fmt.Sprintf("%.*s", max(fits, len(redirect.Note(topic)+DiscardedPrefix)+3), redirect.With(e.LastError, topic))
 		update := a.set(c.LastError, a.DB().Literal(text))
@@ -99,7 +99,7 @@ func (a *Admin) discard(ctx context.Context, ids []string, condition, reason str
 	byReason := map[string][]string{}
 	for _, id := range ids {
 		text := reason
-		if topic := topics[relay.RowID(id)]; topic != "" {
+		if topic := topics[event.RowID(id)]; topic != "" {
 			text = redirect.Note(topic) + ": " + reason
 		}
 		byReason[text] = append(byReason[text], id)
@@ -114,7 +114,7 @@ func (a *Admin) discard(ctx context.Context, ids []string, condition, reason str
 }
 
 // RetryTo is Retry to another topic. It leaves scheduled events alone.
-func (a *Admin) RetryTo(ctx context.Context, f relay.Filter, topic string, dryRun bool) (done, skipped int64, err error) {
+func (a *Admin) RetryTo(ctx context.Context, f event.Filter, topic string, dryRun bool) (done, skipped int64, err error) {
 	return a.change(ctx, f, retriable(f), func(ctx context.Context, ids []string, condition string) (int64, error) {
 		if err := a.redirectWaiting(ctx, ids, condition, topic); err != nil { // first, while their keys are still blocked
 			return 0, err
@@ -125,8 +125,8 @@ func (a *Admin) RetryTo(ctx context.Context, f relay.Filter, topic string, dryRu
 
 // Misrouted returns the row ids of the events that wait behind failed ones and name the same missing or invalid topic.
 // Each of them would fail in turn.
-func (a *Admin) Misrouted(ctx context.Context, failed []relay.EventRow) (ids []string, err error) {
-	keys, first := map[string]map[string]bool{}, map[string]relay.RowID{} // by topic
+func (a *Admin) Misrouted(ctx context.Context, failed []event.EventRow) (ids []string, err error) {
+	keys, first := map[string]map[string]bool{}, map[string]event.RowID{} // by topic
 	for i := range failed {
 		e := &failed[i]
 		noTopic := strings.Contains(e.LastError, "UNKNOWN_TOPIC_OR_PARTITION") || strings.Contains(e.LastError, "INVALID_TOPIC_EXCEPTION")
@@ -139,8 +139,8 @@ func (a *Admin) Misrouted(ctx context.Context, failed []relay.EventRow) (ids []s
 		keys[e.Topic][*e.Key] = true
 	}
 	for topic, blocked := range keys {
-		waiting := relay.Filter{States: []relay.State{StateDue}, Topic: topic, After: first[topic]}
-		err := a.walk(ctx, waiting, "TRUE", false, func(row *relay.EventRow) error {
+		waiting := event.Filter{States: []event.State{StateDue}, Topic: topic, After: first[topic]}
+		err := a.walk(ctx, waiting, "TRUE", false, func(row *event.EventRow) error {
 			if row.Key != nil && blocked[*row.Key] {
 				ids = append(ids, string(row.Row))
 			}
@@ -154,8 +154,8 @@ func (a *Admin) Misrouted(ctx context.Context, failed []relay.EventRow) (ids []s
 }
 
 func (a *Admin) redirectWaiting(ctx context.Context, ids []string, condition, topic string) error {
-	var failed []relay.EventRow
-	err := a.read(ctx, ids, condition, false, func(row *relay.EventRow) error {
+	var failed []event.EventRow
+	err := a.read(ctx, ids, condition, false, func(row *event.EventRow) error {
 		failed = append(failed, *row)
 		return nil
 	})
@@ -164,7 +164,7 @@ func (a *Admin) redirectWaiting(ctx context.Context, ids []string, condition, to
 	}
 	waiting, err := a.Misrouted(ctx, failed)
 	for batch := range slices.Chunk(waiting, batchRows) {
-		if _, err := a.execute(ctx, a.Updating(a.Columns.Topic), a.set(a.Columns.Topic, a.DB().Literal(topic)), batch, opaque(a.is(relay.StateNew))); err != nil {
+		if _, err := a.execute(ctx, a.Updating(a.Columns.Topic), a.set(a.Columns.Topic, a.DB().Literal(topic)), batch, opaque(a.is(event.StateNew))); err != nil {
 			return err
 		}
 	}
@@ -172,7 +172,7 @@ func (a *Admin) redirectWaiting(ctx context.Context, ids []string, condition, to
 }
 
 // Redirects returns the topics that RetryTo has noted in the last errors of rows.
-func (a *Admin) Redirects(ctx context.Context, rows []relay.RowID) (map[relay.RowID]string, error) {
+func (a *Admin) Redirects(ctx context.Context, rows []event.RowID) (map[event.RowID]string, error) {
 	ids := make([]string, len(rows))
 	for i, row := range rows {
 		ids[i] = string(row)
@@ -181,12 +181,12 @@ func (a *Admin) Redirects(ctx context.Context, rows []relay.RowID) (map[relay.Ro
 }
 
 // NotedTopics is Redirects for row ids as text.
-func (a *Admin) NotedTopics(ctx context.Context, ids []string) (map[relay.RowID]string, error) {
+func (a *Admin) NotedTopics(ctx context.Context, ids []string) (map[event.RowID]string, error) {
 	if a.HasOwnTopic() || !a.KeepsDiscarded() {
 		return nil, nil
 	}
-	topics := map[relay.RowID]string{}
-	err := a.read(ctx, ids, a.redirected(), false, func(row *relay.EventRow) error {
+	topics := map[event.RowID]string{}
+	err := a.read(ctx, ids, a.redirected(), false, func(row *event.EventRow) error {
 		topics[row.Row] = redirect.Topic(row.LastError)
 		return nil
 	})

@@ -7,15 +7,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // ReplayHeader marks the records of an event that an operator has replayed.
 const ReplayHeader = "postrider_replay"
 
 // Replayed reports whether an event has ReplayHeader.
-func Replayed(e *relay.Event) bool {
-	return slices.ContainsFunc(e.Headers, func(h relay.Header) bool { return h.Name == ReplayHeader })
+func Replayed(e *event.Event) bool {
+	return slices.ContainsFunc(e.Headers, func(h event.Header) bool { return h.Name == ReplayHeader })
 }
 
 // KeepsReplayHeader reports whether Requeue has a place for ReplayHeader.
@@ -54,7 +54,7 @@ func (a *Admin) Overtaken(ctx context.Context, ids []string) (overtaken []string
 		keys[i] = a.binder(&args)(r[1].String)
 	}
 	sent, err := a.Query(ctx, fmt.Sprintf("SELECT %s, max(%s) FROM %s WHERE %[2]s > %[4]s AND %[1]s IN (%[5]s) AND %[6]s GROUP BY 1",
-		a.Key, a.Row, a.Table, rows[0][0].String, strings.Join(keys, ", "), opaque(a.is(relay.StateSent))), args...)
+		a.Key, a.Row, a.Table, rows[0][0].String, strings.Join(keys, ", "), opaque(a.is(event.StateSent))), args...)
 	newest := map[string]string{}
 	for _, r := range sent {
 		newest[r[0].String] = r[1].String
@@ -69,15 +69,15 @@ func (a *Admin) Overtaken(ctx context.Context, ids []string) (overtaken []string
 
 // overtakenByWalk serves tables whose keys or order SQL cannot compare.
 func (a *Admin) overtakenByWalk(ctx context.Context, ids []string) ([]string, error) {
-	var f relay.Filter
-	late := map[relay.RowID]bool{}
-	passed := map[string][]relay.RowID{} // by key, the rows that the walk has reached
-	err := a.read(ctx, ids, "TRUE", false, func(e *relay.EventRow) error {
+	var f event.Filter
+	late := map[event.RowID]bool{}
+	passed := map[string][]event.RowID{} // by key, the rows that the walk has reached
+	err := a.read(ctx, ids, "TRUE", false, func(e *event.EventRow) error {
 		if e.Key == nil {
 			return nil
 		}
 		if late[e.Row] = false; f.After == "" {
-			f.After, f.Key, passed[*e.Key] = e.Row, *e.Key, []relay.RowID{e.Row}
+			f.After, f.Key, passed[*e.Key] = e.Row, *e.Key, []event.RowID{e.Row}
 		} else if f.Key != *e.Key {
 			f.Key = ""
 		}
@@ -86,11 +86,11 @@ func (a *Admin) overtakenByWalk(ctx context.Context, ids []string) ([]string, er
 	if err != nil || len(late) == 0 {
 		return nil, err
 	}
-	err = a.walk(ctx, f, "("+a.Sent()+" OR "+a.RowIn(ids)+")", false, func(e *relay.EventRow) error {
+	err = a.walk(ctx, f, "("+a.Sent()+" OR "+a.RowIn(ids)+")", false, func(e *event.EventRow) error {
 		if e.Key == nil {
 			return nil
 		}
-		if e.State == relay.StateSent {
+		if e.State == event.StateSent {
 			for _, id := range passed[*e.Key] {
 				late[id] = true
 			}
@@ -101,7 +101,7 @@ func (a *Admin) overtakenByWalk(ctx context.Context, ids []string) ([]string, er
 		}
 		return nil
 	})
-	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !late[relay.RowID(id)] }), err
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !late[event.RowID(id)] }), err
 }
 
 // compareRowIDs orders row ids, which may be signed or unsigned 64-bit integers.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const (
@@ -28,7 +28,7 @@ func (a *Admin) CurrentTime(ctx context.Context) (time.Time, error) {
 }
 
 // ScanEvents visits, in sending order and with payloads, the rows created in [since, until). A zero time is no bound.
-func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit func(*relay.EventRow) error) error {
+func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit func(*event.EventRow) error) error {
 	if a.Columns.CreatedAt == "" && (!since.IsZero() || !until.IsZero()) {
 		return NotMapped(a.Name, "created_at")
 	}
@@ -36,14 +36,14 @@ func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit fu
 	if err != nil {
 		return err
 	}
-	inRange := func(row *relay.EventRow) error {
+	inRange := func(row *event.EventRow) error {
 		if row.CreatedAt.Before(since) || !until.IsZero() && !row.CreatedAt.Before(until) {
 			return nil
 		}
 		return visit(row)
 	}
 	if !a.isPlain() {
-		return a.walk(ctx, relay.Filter{}, cmp.Or(created, "TRUE"), true, inRange)
+		return a.walk(ctx, event.Filter{}, cmp.Or(created, "TRUE"), true, inRange)
 	}
 	after, last, err := a.idRange(ctx, created)
 	if err != nil || last == "" {
@@ -73,7 +73,7 @@ func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit fu
 				if err != nil {
 					return during("read events", err)
 				}
-				slices.SortFunc(rows, func(x, y relay.EventRow) int { return compareRowIDs(string(x.Row), string(y.Row)) })
+				slices.SortFunc(rows, func(x, y event.EventRow) int { return compareRowIDs(string(x.Row), string(y.Row)) })
 				select {
 				case <-turn:
 				case <-reading.Done():

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
 
 // StateDue selects, in a filter, the new rows that are not scheduled for later.
-const StateDue relay.State = "DUE"
+const StateDue event.State = "DUE"
 
 // ScheduledNote ends the last_error of a row that was scheduled. Marks write it where they must clear next_retry_at,
 // because an index of that column would otherwise fill with sent rows that every poll reads. Other tables keep the time.
@@ -35,7 +35,7 @@ const maxZoneDifference = 26 * time.Hour
 
 // KindOfSent returns the kind that a sent row shows. Its delay leaves out updated_at, which may have changed since. retriesMoveTime is
 // false if relays never write next_retry_at.
-func KindOfSent(rule schedule.Rule, row *relay.EventRow, retriesMoveTime bool) schedule.Kind {
+func KindOfSent(rule schedule.Rule, row *event.EventRow, retriesMoveTime bool) schedule.Kind {
 	due := row.NextRetryAt
 	if sent := cmp.Or(row.SentAt, row.UpdatedAt); due.IsZero() && retriesMoveTime && sent.Before(row.CreatedAt) {
 		due = sent // A mark clears a due time that lies before created_at. It was no later than this.
@@ -53,13 +53,13 @@ func KindOfSent(rule schedule.Rule, row *relay.EventRow, retriesMoveTime bool) s
 
 // NotDueStates returns the states of those new events that are not due to which a repair with this filter applies. A broad
 // filter must neither send them early nor cancel them.
-func NotDueStates(f relay.Filter) []relay.State {
-	byID := len(f.EventIDs) > 0 && (len(f.States) == 0 || slices.Contains(f.States, relay.StateNew))
-	return slices.DeleteFunc([]relay.State{relay.StateScheduled, StateAhead}, func(s relay.State) bool { return !byID && !slices.Contains(f.States, s) })
+func NotDueStates(f event.Filter) []event.State {
+	byID := len(f.EventIDs) > 0 && (len(f.States) == 0 || slices.Contains(f.States, event.StateNew))
+	return slices.DeleteFunc([]event.State{event.StateScheduled, StateAhead}, func(s event.State) bool { return !byID && !slices.Contains(f.States, s) })
 }
 
 // NotDue reports whether a row's next_retry_at was in the future, by the database clock if the row's age shows it.
-func NotDue(row *relay.EventRow) bool {
+func NotDue(row *event.EventRow) bool {
 	if row.Age > 0 {
 		return row.NextRetryAt.After(row.CreatedAt.Add(row.Age))
 	}
@@ -78,18 +78,18 @@ func (a *Admin) later() string {
 }
 
 // WalkOverdue visits the scheduled events that are due, and also the events that are dated ahead, without their payloads.
-func (a *Admin) WalkOverdue(ctx context.Context, visit func(*relay.EventRow) error) error {
+func (a *Admin) WalkOverdue(ctx context.Context, visit func(*event.EventRow) error) error {
 	scheduled := cmp.Or(a.Is.Scheduled, "FALSE")
 	if scheduled == "FALSE" && a.ahead() == "FALSE" {
 		return nil
 	}
-	return a.walk(ctx, relay.Filter{States: []relay.State{StateDue}}, "("+scheduled+" OR "+a.ahead()+")", false, visit)
+	return a.walk(ctx, event.Filter{States: []event.State{StateDue}}, "("+scheduled+" OR "+a.ahead()+")", false, visit)
 }
 
 // orMakeDue extends a retry to scheduled rows. They stay new, so that their mark records that they were scheduled.
 func (a *Admin) orMakeDue(retry changeFunc) changeFunc {
 	return func(ctx context.Context, ids []string, condition string) (int64, error) {
-		scheduled := a.is(relay.StateScheduled, StateAhead)
+		scheduled := a.is(event.StateScheduled, StateAhead)
 		retried, err := retry(ctx, ids, condition+" AND NOT "+opaque(scheduled))
 		if err != nil || retried == int64(len(ids)) {
 			return retried, err
@@ -114,7 +114,7 @@ func (a *Admin) sendEarly() string {
 func (a *Admin) watchDue(discard changeFunc, late *bool) changeFunc {
 	return func(ctx context.Context, ids []string, condition string) (int64, error) {
 		first, err := a.Query(ctx, fmt.Sprintf("SELECT min(%s) FROM %s WHERE %s AND %s",
-			a.Micros(a.Columns.NextRetryAt), a.Table, a.RowIn(ids), opaque(a.is(relay.StateScheduled, StateAhead))))
+			a.Micros(a.Columns.NextRetryAt), a.Table, a.RowIn(ids), opaque(a.is(event.StateScheduled, StateAhead))))
 		if err != nil {
 			return 0, err
 		}
@@ -129,6 +129,6 @@ func (a *Admin) watchDue(discard changeFunc, late *bool) changeFunc {
 }
 
 func errDueMeanwhile() error {
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "discard", Reason: "a scheduled event came due meanwhile and may have been published",
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "discard", Reason: "a scheduled event came due meanwhile and may have been published",
 		Fix: "look for it in Kafka: postrider trace EVENT_ID"}
 }

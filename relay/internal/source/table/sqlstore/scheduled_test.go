@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 )
 
@@ -24,7 +24,7 @@ func TestKindOfSent_ExcusesOnlyARowThatMayHaveWaited(t *testing.T) {
 		"another zone":               {due: created.Add(-7 * time.Hour), want: schedule.Short},
 		"another zone, time cleared": {sent: created.Add(-7 * time.Hour), want: schedule.Short},
 	} {
-		row := &relay.EventRow{Event: relay.Event{CreatedAt: created}, NextRetryAt: c.due, SentAt: c.sent}
+		row := &event.EventRow{Event: event.Event{CreatedAt: created}, NextRetryAt: c.due, SentAt: c.sent}
 		require.Equal(t, c.want, KindOfSent(schedule.Rule{}, row, true), name)
 		require.Equal(t, schedule.Ordinary, KindOfSent(schedule.Rule{Margin: schedule.Never}, row, true), name)
 		require.Equal(t, schedule.Ordinary, KindOfSent(schedule.Rule{Own: true}, row, true), name)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
 
@@ -21,7 +21,7 @@ const WindowFactor = 20
 const maxCounted = 10_000
 
 // is returns the condition that a row is in one of the states.
-func (a *Admin) is(states ...relay.State) string {
+func (a *Admin) is(states ...event.State) string {
 	var conditions, words []string
 	for _, s := range states {
 		conditions = append(conditions, a.condition(s))
@@ -30,21 +30,21 @@ func (a *Admin) is(states ...relay.State) string {
 		}
 	}
 	condition := "(" + strings.Join(conditions, " OR ") + ")"
-	if len(words) < 2 || a.StatusSource == "" || slices.Contains(states, relay.StateUnknown) {
+	if len(words) < 2 || a.StatusSource == "" || slices.Contains(states, event.StateUnknown) {
 		return condition
 	}
 	// Without bitmap scans, PostgreSQL uses an index for IN but not for OR.
 	return "(" + a.Quote(a.Columns.Status) + " IN (" + strings.Join(words, ", ") + ") AND " + condition + ")"
 }
 
-func (a *Admin) condition(s relay.State) string {
+func (a *Admin) condition(s event.State) string {
 	switch s {
-	case relay.StateScheduled:
-		return a.condition(relay.StateNew) + " AND " + a.later()
+	case event.StateScheduled:
+		return a.condition(event.StateNew) + " AND " + a.later()
 	case StateAhead:
-		return a.condition(relay.StateNew) + " AND " + a.ahead()
+		return a.condition(event.StateNew) + " AND " + a.ahead()
 	case StateDue:
-		return a.condition(relay.StateNew) + " AND NOT " + a.later()
+		return a.condition(event.StateNew) + " AND NOT " + a.later()
 	}
 	return a.layout().State(s)
 }
@@ -75,11 +75,11 @@ func (a *Admin) LookUp(ids []string) (condition string, args []any) {
 func opaque(condition string) string { return "CASE WHEN " + condition + " THEN 1 ELSE 0 END = 1" }
 
 // source returns the FROM item that finds rows in these states most cheaply, and the order if it needs one of its own.
-func (a *Admin) source(ctx context.Context, states ...relay.State) (from, order string, err error) {
-	has := func(s relay.State) bool { return slices.Contains(states, s) }
+func (a *Admin) source(ctx context.Context, states ...event.State) (from, order string, err error) {
+	has := func(s event.State) bool { return slices.Contains(states, s) }
 	switch {
-	case len(states) == 0 || has(relay.StateSent) || has(relay.StateUnknown):
-	case !has(relay.StateNew) && !has(StateDue):
+	case len(states) == 0 || has(event.StateSent) || has(event.StateUnknown):
+	case !has(event.StateNew) && !has(StateDue):
 		from, err = a.rareSource(ctx)
 		order = a.RareOrder
 	case len(states) == 1 || a.NewSource == a.RareSource:
@@ -98,7 +98,7 @@ func (a *Admin) newSource(ctx context.Context, bound int) string {
 
 // ListBacklog is List for unsent states. Where only a partial index covers them, it looks where Counts does, and so
 // does not read the sent rows.
-func (a *Admin) ListBacklog(ctx context.Context, f relay.Filter) ([]relay.EventRow, error) {
+func (a *Admin) ListBacklog(ctx context.Context, f event.Filter) ([]event.EventRow, error) {
 	if a.NewSource != "" || a.Partial == "" {
 		return a.List(ctx, f)
 	}
@@ -116,7 +116,7 @@ func (a *Admin) rareSource(ctx context.Context) (string, error) {
 		return cmp.Or(a.rare, a.RareSource), nil
 	}
 	outside, err := a.ids(ctx, fmt.Sprintf("%s WHERE NOT (%s) AND %s LIMIT %d", a.Window(ctx, maxCounted*WindowFactor), a.Partial,
-		a.is(relay.StateSending, relay.StateFailed, relay.StateDead, relay.StateDiscarded), maxCounted+1))
+		a.is(event.StateSending, event.StateFailed, event.StateDead, event.StateDiscarded), maxCounted+1))
 	if err != nil {
 		return "", err
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const (
@@ -23,15 +23,15 @@ type UnknownScan struct {
 	found []string // rechecked on each call, so that an alert does not clear when the window moves on
 }
 
-// Count implements relay.UnknownCounter.
-func (u *UnknownScan) Count(ctx context.Context, a *Admin) (relay.Count, error) {
+// Count implements event.UnknownCounter.
+func (u *UnknownScan) Count(ctx context.Context, a *Admin) (event.Count, error) {
 	ids, complete, err := u.find(ctx, a)
-	return relay.Count{Value: int64(len(ids)), Exact: complete}, during("count rows with an unknown status", err)
+	return event.Count{Value: int64(len(ids)), Exact: complete}, during("count rows with an unknown status", err)
 }
 
-// CountUnknown implements relay.UnknownCounter in one statement, which may scan the table.
-func (a *Admin) CountUnknown(ctx context.Context) (relay.Count, error) {
-	n, _, err := a.count(ctx, relay.StateUnknown, maxUnknown)
+// CountUnknown implements event.UnknownCounter in one statement, which may scan the table.
+func (a *Admin) CountUnknown(ctx context.Context) (event.Count, error) {
+	n, _, err := a.count(ctx, event.StateUnknown, maxUnknown)
 	return n, during("count rows with an unknown status", err)
 }
 
@@ -57,7 +57,7 @@ func (u *UnknownScan) find(ctx context.Context, a *Admin) (ids []string, complet
 	}
 	for _, r := range ranges {
 		rows, err := a.Query(ctx, fmt.Sprintf("SELECT postrider_row FROM (SELECT %s AS postrider_row, %s FROM %s) t WHERE %s LIMIT %d",
-			row, status, r, a.is(relay.StateUnknown), maxUnknown+1))
+			row, status, r, a.is(event.StateUnknown), maxUnknown+1))
 		if err != nil {
 			return nil, false, err
 		}

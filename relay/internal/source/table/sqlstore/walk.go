@@ -8,21 +8,21 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 var errEnough = errors.New("enough rows")
 
 // listing is a query for row ids, which is run a page at a time.
 type listing struct {
-	relay.Filter
+	event.Filter
 	from, where, order string
 	args               []any
 	pageRows           int
 }
 
 // listing selects the filter's rows that meet a condition.
-func (a *Admin) listing(ctx context.Context, f relay.Filter, condition string) (l listing, err error) {
+func (a *Admin) listing(ctx context.Context, f event.Filter, condition string) (l listing, err error) {
 	l = listing{Filter: f, pageRows: a.layout().Shape().PageRows}
 	if l.where, l.args, err = a.layout().Candidates(ctx, f); err != nil {
 		return l, err
@@ -35,7 +35,7 @@ func (a *Admin) listing(ctx context.Context, f relay.Filter, condition string) (
 	return l, err
 }
 
-func (a *Admin) inStates(f relay.Filter) string {
+func (a *Admin) inStates(f event.Filter) string {
 	if len(f.States) == 0 {
 		return "TRUE"
 	}
@@ -68,13 +68,13 @@ func (a *Admin) candidates(ctx context.Context, l listing, visit func(ids []stri
 }
 
 // matcher checks the parts of a filter that SQL cannot decide for computed fields. It is nil if there are none.
-func (a *Admin) matcher(f relay.Filter) func(*relay.EventRow) bool {
+func (a *Admin) matcher(f event.Filter) func(*event.EventRow) bool {
 	if a.isPlain() || len(f.EventIDs) == 0 && f.Type+f.AggregateType+f.Topic+f.Key+f.Error == "" {
 		return nil
 	}
 	ids := slices.Sorted(slices.Values(f.EventIDs))
 	equal := func(want, got string) bool { return want == "" || want == got }
-	return func(e *relay.EventRow) bool {
+	return func(e *event.EventRow) bool {
 		_, named := slices.BinarySearch(ids, e.ID)
 		return (named || len(ids) == 0) && equal(f.Type, e.Type) && equal(f.AggregateType, e.AggregateType) && equal(f.Topic, e.Topic) &&
 			(f.Key == "" || e.Key != nil && *e.Key == f.Key) && strings.Contains(e.LastError, f.Error)
@@ -85,27 +85,27 @@ func (a *Admin) matcher(f relay.Filter) func(*relay.EventRow) bool {
 func (a *Admin) StoresErrors() bool { return !a.isPlain() || a.Columns.LastError != "" }
 
 // Rejects reports whether the table cannot apply a filter. It reads no events.
-func (a *Admin) Rejects(ctx context.Context, f relay.Filter) bool {
+func (a *Admin) Rejects(ctx context.Context, f event.Filter) bool {
 	f.States = nil
 	_, _, err := a.layout().Candidates(ctx, f)
-	setup := relay.AsSetup(err)
-	return setup != nil && setup.Kind == relay.SetupUsage
+	setup := event.AsSetup(err)
+	return setup != nil && setup.Kind == event.SetupUsage
 }
 
 // Walk visits the rows of the filter in sending order, with payloads, up to f.Limit if that is set.
 // It holds about scanBytes of them at a time.
-func (a *Admin) Walk(ctx context.Context, f relay.Filter, visit func(*relay.EventRow) error) error {
+func (a *Admin) Walk(ctx context.Context, f event.Filter, visit func(*event.EventRow) error) error {
 	return a.walk(ctx, f, "TRUE", true, visit)
 }
 
-func (a *Admin) walk(ctx context.Context, f relay.Filter, condition string, payloads bool, visit func(*relay.EventRow) error) error {
+func (a *Admin) walk(ctx context.Context, f event.Filter, condition string, payloads bool, visit func(*event.EventRow) error) error {
 	l, err := a.listing(ctx, f, condition)
 	if err != nil {
 		return err
 	}
 	matches, visited := a.matcher(f), 0
 	return a.candidates(ctx, l, func(ids []string) error {
-		return a.read(ctx, ids, a.inStates(f), payloads, func(row *relay.EventRow) error { // a relay may have changed the state since
+		return a.read(ctx, ids, a.inStates(f), payloads, func(row *event.EventRow) error { // a relay may have changed the state since
 			if matches != nil && !matches(row) {
 				return nil
 			}
@@ -122,7 +122,7 @@ func (a *Admin) walk(ctx context.Context, f relay.Filter, condition string, payl
 
 // Batches pages in sending order through those rows of the filter that are in one of the states. apply returns how
 // many rows of a batch it handled; Batches returns the sum, and stops at f.Limit if that is set.
-func (a *Admin) Batches(ctx context.Context, f relay.Filter, states []relay.State, apply func(ids []string) (int64, error)) (done int64, err error) {
+func (a *Admin) Batches(ctx context.Context, f event.Filter, states []event.State, apply func(ids []string) (int64, error)) (done int64, err error) {
 	condition := a.inStates(f)
 	if len(states) > 0 { // they are the rarer ones, so they choose the index
 		f.States = states
@@ -139,7 +139,7 @@ func (a *Admin) batches(ctx context.Context, l listing, apply func(ids []string)
 	err = a.candidates(ctx, l, func(ids []string) error {
 		if matches != nil {
 			var matching []string
-			err := a.read(ctx, ids, "TRUE", false, func(row *relay.EventRow) error {
+			err := a.read(ctx, ids, "TRUE", false, func(row *event.EventRow) error {
 				if matches(row) {
 					matching = append(matching, string(row.Row))
 				}
@@ -168,7 +168,7 @@ func (a *Admin) batches(ctx context.Context, l listing, apply func(ids []string)
 
 // EachID visits, in batches and in sending order, the ids of the rows that meet a condition.
 func (a *Admin) EachID(ctx context.Context, condition string, visit func(ids []string) error) error {
-	l, err := a.listing(ctx, relay.Filter{}, condition)
+	l, err := a.listing(ctx, event.Filter{}, condition)
 	if err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (a *Admin) EachID(ctx context.Context, condition string, visit func(ids []s
 }
 
 // ReadRows visits those of the rows that exist, in the given order and with payloads.
-func (a *Admin) ReadRows(ctx context.Context, ids []string, visit func(*relay.EventRow) error) error {
+func (a *Admin) ReadRows(ctx context.Context, ids []string, visit func(*event.EventRow) error) error {
 	for batch := range slices.Chunk(ids, batchRows) {
 		if err := a.read(ctx, batch, "TRUE", true, visit); err != nil {
 			return err
@@ -186,7 +186,7 @@ func (a *Admin) ReadRows(ctx context.Context, ids []string, visit func(*relay.Ev
 }
 
 // Rows returns those of the rows that exist, without payloads.
-func (a *Admin) Rows(ctx context.Context, ids []string) (rows []relay.EventRow, err error) {
+func (a *Admin) Rows(ctx context.Context, ids []string) (rows []event.EventRow, err error) {
 	for batch := range slices.Chunk(ids, batchRows) {
 		part, err := a.readRouted(ctx, a.RowIn(batch), false)
 		if err != nil {
@@ -198,7 +198,7 @@ func (a *Admin) Rows(ctx context.Context, ids []string) (rows []relay.EventRow, 
 }
 
 // read visits those of the rows that exist and meet a condition, in the given order.
-func (a *Admin) read(ctx context.Context, ids []string, condition string, payloads bool, visit func(*relay.EventRow) error) error {
+func (a *Admin) read(ctx context.Context, ids []string, condition string, payloads bool, visit func(*event.EventRow) error) error {
 	sizes := map[string]int64{}
 	if payloads {
 		measured, err := a.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s", a.Row, a.EventSize(), a.Table, a.RowIn(ids)))
@@ -210,15 +210,15 @@ func (a *Admin) read(ctx context.Context, ids []string, condition string, payloa
 		}
 	}
 	for len(ids) > 0 {
-		n, rank := 0, map[relay.RowID]int{}
+		n, rank := 0, map[event.RowID]int{}
 		for bytes := int64(0); n < len(ids) && bytes < scanBytes; n++ {
-			bytes, rank[relay.RowID(ids[n])] = bytes+sizes[ids[n]], n
+			bytes, rank[event.RowID(ids[n])] = bytes+sizes[ids[n]], n
 		}
 		rows, err := a.readRouted(ctx, a.RowIn(ids[:n])+" AND "+opaque(condition), payloads)
 		if err != nil {
 			return err
 		}
-		slices.SortFunc(rows, func(x, y relay.EventRow) int { return rank[x.Row] - rank[y.Row] })
+		slices.SortFunc(rows, func(x, y event.EventRow) int { return rank[x.Row] - rank[y.Row] })
 		for i := range rows {
 			if err := visit(&rows[i]); err != nil {
 				return err

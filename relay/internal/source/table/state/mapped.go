@@ -3,13 +3,13 @@ package state
 import (
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Mapped is a table that keeps the relay's failures in a companion table, which has the alias c. Its own columns count
 // too, because other software and the plain layout write them.
 type Mapped struct {
-	Columns relay.Columns
+	Columns event.Columns
 	Column  func(name string) string
 
 	// Sent and Unsent are what the table's marker says. A row that meets neither is unknown.
@@ -33,16 +33,16 @@ func (m Mapped) ShowsDiscard() string { return discarded(m.Dead, m.Columns.LastE
 
 // Name is Conditions.Name for a row that is joined with its companion row.
 func (m Mapped) Name() string {
-	stored := func(s relay.State) string { return fmt.Sprintf("c.state = '%s'", s) }
+	stored := func(s event.State) string { return fmt.Sprintf("c.state = '%s'", s) }
 	dead := m.Dead // A status goes before the companion, so that resetting it by SQL revives the event.
 	if dead == "FALSE" {
-		dead = stored(relay.StateDead)
+		dead = stored(event.StateDead)
 	}
-	return Case(relay.StateNew,
-		Branch{m.Sent, relay.StateSent},
-		Branch{"(" + m.Unsent + ") IS NOT TRUE", relay.StateUnknown},
-		Branch{either(stored(relay.StateDiscarded), m.ShowsDiscard()), relay.StateDiscarded},
-		Branch{dead, relay.StateDead},
-		Branch{m.Claimed, relay.StateSending},
-		Branch{either(stored(relay.StateFailed), m.ShowsFailure()), relay.StateFailed})
+	return Case(event.StateNew,
+		Branch{m.Sent, event.StateSent},
+		Branch{"(" + m.Unsent + ") IS NOT TRUE", event.StateUnknown},
+		Branch{either(stored(event.StateDiscarded), m.ShowsDiscard()), event.StateDiscarded},
+		Branch{dead, event.StateDead},
+		Branch{m.Claimed, event.StateSending},
+		Branch{either(stored(event.StateFailed), m.ShowsFailure()), event.StateFailed})
 }

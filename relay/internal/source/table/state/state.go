@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 )
 
@@ -18,7 +18,7 @@ import (
 // is FALSE.
 type Conditions struct {
 	// Values are the status values as SQL literals. One that the column cannot hold is empty.
-	Values relay.States
+	Values event.States
 	// FailedIsNew means that the status does not tell a failed row from a new one.
 	FailedIsNew bool
 	// HasClaims means that claimed rows have a status of their own.
@@ -66,21 +66,21 @@ type Conditions struct {
 	BlockingStates []Branch
 	// Unsettled rows may be marked as sent by a relay that knows that Kafka has them.
 	Unsettled string
-	// Name is the expression for the row's relay.State, which may be StateDiscarded or StateUnknown.
+	// Name is the expression for the row's event.State, which may be StateDiscarded or StateUnknown.
 	Name string
 }
 
 // Branch is a state and its condition.
 type Branch struct {
 	Condition string
-	State     relay.State
+	State     event.State
 }
 
 // Table is what the conditions depend on.
 type Table struct {
-	Columns relay.Columns
+	Columns event.Columns
 	// Values are the status values as configured, without those that the column cannot hold.
-	Values relay.States
+	Values event.States
 	// NullableRetryTime and DefaultRetryTime describe next_retry_at.
 	NullableRetryTime, DefaultRetryTime bool
 	// Rule says which rows are scheduled.
@@ -105,7 +105,7 @@ func (t Table) Conditions(sql SQL) Conditions {
 	t.addSchedules(&c, sql)
 	c.Requested = t.requested(&c, sql)
 	var blocking []string
-	for _, part := range []Branch{{c.Failed, relay.StateFailed}, {c.Claimed, relay.StateSending}, {c.Dead, relay.StateDead}} {
+	for _, part := range []Branch{{c.Failed, event.StateFailed}, {c.Claimed, event.StateSending}, {c.Dead, event.StateDead}} {
 		if part.Condition != "FALSE" && Blocks(part.State, t.SkipDead) {
 			c.BlockingStates, blocking = append(c.BlockingStates, part), append(blocking, part.Condition)
 		}
@@ -149,16 +149,16 @@ func (t Table) addStatuses(c *Conditions, sql SQL) {
 
 // name tests the commonest state first, because a poller evaluates it for every row.
 func (c *Conditions) name() string {
-	branches := []Branch{{c.Pending, relay.StateNew}, {c.Failed, relay.StateFailed}, {c.Claimed, relay.StateSending},
-		{c.Sent, relay.StateSent}, {c.Dead, relay.StateDead}, {c.Discarded, relay.StateDiscarded}}
+	branches := []Branch{{c.Pending, event.StateNew}, {c.Failed, event.StateFailed}, {c.Claimed, event.StateSending},
+		{c.Sent, event.StateSent}, {c.Dead, event.StateDead}, {c.Discarded, event.StateDiscarded}}
 	if c.FailedIsNew {
 		branches[0], branches[1] = branches[1], branches[0]
 	}
-	return Case(relay.StateUnknown, branches...)
+	return Case(event.StateUnknown, branches...)
 }
 
 // Case is the expression for the state of the first branch that a row meets.
-func Case(otherwise relay.State, branches ...Branch) string {
+func Case(otherwise event.State, branches ...Branch) string {
 	name := "CASE"
 	for _, b := range branches {
 		if b.Condition != "FALSE" {
@@ -169,23 +169,23 @@ func Case(otherwise relay.State, branches ...Branch) string {
 }
 
 // Blocks is Conditions.Blocking for a state that has been read.
-func Blocks(s relay.State, skipDead bool) bool {
-	return s == relay.StateFailed || s == relay.StateSending || s == relay.StateDead && !skipDead
+func Blocks(s event.State, skipDead bool) bool {
+	return s == event.StateFailed || s == event.StateSending || s == event.StateDead && !skipDead
 }
 
 // IsUnsettled is Conditions.Unsettled for a state that has been read.
-func IsUnsettled(s relay.State) bool { return s == relay.StateNew || Blocks(s, false) }
+func IsUnsettled(s event.State) bool { return s == event.StateNew || Blocks(s, false) }
 
 // Word returns the status value of a state.
-func Word(values relay.States, s relay.State) string {
+func Word(values event.States, s event.State) string {
 	switch s {
-	case relay.StateSending, relay.StateAbandoned:
+	case event.StateSending, event.StateAbandoned:
 		return values.Sending
-	case relay.StateSent:
+	case event.StateSent:
 		return values.Sent
-	case relay.StateFailed:
+	case event.StateFailed:
 		return values.Failed
-	case relay.StateDead, relay.StateDiscarded:
+	case event.StateDead, event.StateDiscarded:
 		return values.Dead
 	}
 	return values.New

@@ -1,0 +1,37 @@
+package record
+
+import (
+	"bytes"
+	"strconv"
+
+	"github.com/postrider/postrider/relay/internal/event"
+)
+
+// DeadLetter builds the copy of a dead event for the dead-letter topic, with the cause in its headers. to is the event's route,
+// and failedTopic where it was refused.
+func (c *Encoder) DeadLetter(e *event.Event, to Destination, topic, failedTopic string, f *event.Failure) event.Record {
+	rec := c.deadLetter(e, topic)
+	if e.Key != nil {
+		rec.Key = []byte(*e.Key)
+	}
+	if !c.publishable(e, to, rec) {
+		rec.Headers = append(rec.Headers, event.Header{"postrider_dead_unconverted", []byte("true")})
+	}
+	rec.Headers = append(rec.Headers,
+		event.Header{"postrider_dead_topic", []byte(failedTopic)},
+		event.Header{"postrider_dead_class", []byte(f.Class)},
+		event.Header{"postrider_dead_code", []byte(f.Code)},
+		event.Header{"postrider_dead_reason", []byte(f.Text)},
+		event.Header{"postrider_dead_attempts", []byte(strconv.Itoa(e.RetryCount + 1))})
+	return rec
+}
+
+// publishable reports whether a dead-letter record has the key, value and partition that its event is published with,
+// so that it may be replayed as it is. It never calls Convert, which can wait for a schema registry.
+func (c *Encoder) publishable(e *event.Event, to Destination, dead event.Record) bool {
+	encoder, protected := *c, *e
+	encoder.Validate, encoder.Transform, protected.Payload = nil, nil, dead.Value
+	want, failure := encoder.build(&protected, to)
+	return encoder.Convert == nil && failure == nil && want.Partition == nil && bytes.Equal(want.Key, dead.Key) &&
+		bytes.Equal(want.Value, dead.Value) && (want.Value == nil) == (dead.Value == nil)
+}
