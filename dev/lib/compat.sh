@@ -8,7 +8,7 @@ VERSION_NEUTRAL='^Test(Browser|Debezium|Deploy|Distant|LanguageGuide|Plan|Quota|
 # Package filters for run_tests.
 postgres_suites() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(source/postgres(/pgwal)?|tests/librarytest)$ ]]; }
 mysql_suites() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(source/mysql(/binlog)?|tests/librarytest)$ ]]; }
-kafka_suites() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(kafka(/lanes|/txn)?|ops/deadletters|tests/consumertest)$ ]]; }
+kafka_suites() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(kafka/(cluster|lanes|txn)|ops/deadletters|tests/consumertest)$ ]]; }
 database_matrices() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(source/table|tests/e2e)$ ]]; }
 crash_suite() { [[ $1 == "$ROOT/relay/internal/tests/crash" ]]; }
 

@@ -30,6 +30,6 @@ check_selection() {
         die "cannot read these lines of dev/selection.txt:"$'\n'"$lines"$'\n'"write a package and only, except or none; or one pattern, indented with spaces"
     while read -r package _; do
         [[ $package != ./* && $package != */ && -d $ROOT/$package ]] ||
-            die "dev/selection.txt names $package, which is no package; write its path as in relay/internal/kafka"
+            die "dev/selection.txt names $package, which is no package; write its path as in relay/internal/engine"
     done < <(grep -E '^[^ #]' "$SELECTION")
 }

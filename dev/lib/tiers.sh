@@ -9,8 +9,8 @@ VIRTUAL_TAG=synctests
 # Package filters for run_tests.
 simulated() { tests_mention "$1" "^//go:build.*$VIRTUAL_TAG"; }
 real_time() { ! simulated "$1"; }
-concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay/internal/(engine|kafka|kafka/txn)|inbox/consumer|.*/consumertest)$ ]]; }
-short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/internal/kafka(/lanes|/txn)?$ ]]; }
+concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay/internal/(engine|kafka/(cluster|txn))|inbox/consumer|.*/consumertest)$ ]]; }
+short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/internal/kafka/(cluster|lanes|txn)$ ]]; }
 heavy() { [[ ${1#"$ROOT"} =~ ^/(examples/orders/app|relay/internal/(source/(postgres|mysql)|tests/(clients|consumertest|crash|librarytest)))$ ]]; }
 end_to_end() { [[ $1 == "$ROOT/relay/internal/tests/e2e" ]]; }
 example_services() { [[ $1 == "$ROOT/relay/internal/tests/services" ]]; }

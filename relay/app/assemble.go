@@ -80,9 +80,10 @@ func (a *app) assembleMarking(ctx context.Context, table *openTable) (*assembly,
 	}
 	o, probed := parts.options, a.probes(ctx, table.Queue())
 	o.Hooks = a.observers(table, parts.site)
+	o.BacklogBatch = a.backlogBatch(ctx)
 	o.AdaptivePolling = o.AdaptivePolling && !probed // The probe notices the next event more cheaply.
 	for _, flow := range parts.Flows {
-		o.Flows = append(o.Flows, backlogSink{a.tracer.Sink(flow), a.backlogBatch(ctx)})
+		o.Flows = append(o.Flows, a.tracer.Sink(flow))
 	}
 	parts.engine = engine.New(o)
 	parts.tasks = append(parts.tasks, a.wake.forward(parts.engine.Wake, parts.engine.Status), a.tail(table, parts.engine))
@@ -106,6 +107,8 @@ func (a *app) assembleLogOnly(ctx context.Context, table *openTable) (*assembly,
 		Router: o.Router, Encode: o.Encode, Batch: a.backlogBatch(ctx), BatchBytes: o.BatchBytes, BatchInterval: o.BatchInterval,
 		Hooks: a.observers(table), Logger: o.Logger, Attempts: &a.logAttempts, OnParked: func() { parts.engine.Wake() },
 	})
+	// The reader parks a key's events while one of them is unmarked, so a busy key might otherwise never leave the parked table.
+	o.PromptMarks = true
 	o.Lanes, o.Flows = table.reader, []event.Sink{a.tracer.Sink(flow)}
 	parts.engine, parts.reader = engine.New(o), table.reader
 	parts.tasks = append(parts.tasks, a.wake.forward(parts.engine.Wake, parts.engine.Status))
@@ -167,7 +170,7 @@ func (a *app) observers(table *openTable, more ...hooks.Observer) event.Hooks {
 func (a *app) engineOptions() engine.Options {
 	c := a.cfg
 	return engine.Options{
-		Name: c.Relay.Name, Claim: c.Relay.Claim,
+		Claim:           c.Relay.Claim,
 		Router:          c.Router(),
 		Retry:           c.Backoff(),
 		OnDead:          c.Relay.Retry.OnDead,

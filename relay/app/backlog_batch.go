@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
@@ -22,12 +21,3 @@ func (a *app) backlogBatch(ctx context.Context) int {
 	}
 	return a.cfg.Relay.Batch
 }
-
-// backlogSink passes that limit to the engine.
-type backlogSink struct {
-	event.Sink
-	events int
-}
-
-func (s backlogSink) BacklogBatch() int  { return s.events }
-func (s backlogSink) Unwrap() event.Sink { return s.Sink }

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/kafka"
+	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // lanesBeside puts two relays beside one on the same backlog, then ends one of two in each way and takes the time
@@ -142,8 +143,11 @@ func (f *fleet) settle(ctx context.Context) error {
 
 // look asks the cluster whose each lane is.
 func (f *fleet) look(ctx context.Context) error {
-	cfg, _, _ := kafka.Parse(map[string]string{"bootstrap.servers": f.s.kafka})
-	lanes, err := kafka.DescribeLanes(ctx, cfg, f.b.name)
+	var lanes []control.LaneStatus
+	err := store.NewTarget(productConfig(f.b, f.s)).Cluster.WithControlTopic(f.b.name, nil, func(topic *control.Topic) (err error) {
+		lanes, err = topic.Status(ctx)
+		return err
+	})
 	if err != nil {
 		return err
 	}

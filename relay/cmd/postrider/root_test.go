@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/kafka"
+	"github.com/postrider/postrider/relay/internal/kafka/settings"
 )
 
 // TestCommands holds what every command has: a short text, an example that begins with the program's
@@ -47,8 +47,8 @@ func TestCommands(t *testing.T) {
 // that names a file.
 func TestConfigPrint_MasksKafkaSecrets(t *testing.T) {
 	t.Parallel()
-	for _, p := range kafka.Properties() {
-		require.False(t, p.Kind == kafka.Applied && strings.HasSuffix(p.Name, ".file"), p.Name)
+	for _, p := range settings.Properties() {
+		require.False(t, p.Kind == settings.Applied && strings.HasSuffix(p.Name, ".file"), p.Name)
 		require.Equal(t, strings.ToLower(p.Name), p.Name)
 		require.NotContains(t, p.Name, "_")
 		if !p.Secret {

@@ -14,7 +14,8 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/kafka"
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/kafka/settings"
 )
 
 const clientProperties = `# Shared with the order service
@@ -42,7 +43,7 @@ func loadProperties(t *testing.T, text, yaml string, environ ...string) (*config
 	return load(t, yaml, config.Options{
 		Environ: append(environ, "POSTRIDER_KAFKA_PROPERTIES_FILE="+path),
 		CheckKafka: func(properties map[string]string) error {
-			_, problems, _ := kafka.Parse(properties)
+			_, problems, _ := settings.Parse(properties)
 			var errs []error
 			for _, p := range problems {
 				errs = append(errs, &event.SetupError{Thing: "kafka." + p.Property, Reason: p.Reason, Fix: p.Fix})
@@ -128,13 +129,12 @@ func TestProperties_RotatedPasswordReachesNewConnections(t *testing.T) {
 		if name == "properties file" {
 			rotated = l.KafkaPropertiesFile
 		}
-		cfg, _, _ := kafka.Parse(l.Kafka.Reveal())
-		cluster, err := kafka.NewCluster(cfg.WithReload(l.Kafka.Reload, nil), kafka.Options{})
+		access := cluster.New(l.Kafka, nil, nil)
+		_, _, err := access.Settings()
 		require.NoError(t, err)
-		t.Cleanup(cluster.Close)
 		for _, content := range []string{c.prefix + "new\n", c.prefix, ""} { // half-written files change nothing
 			require.NoError(t, os.WriteFile(rotated, []byte(content), 0o600))
-			client, err := cluster.Client()
+			client, err := access.Client()
 			require.NoError(t, err)
 			t.Cleanup(client.Close)
 			require.NoError(t, client.Ping(t.Context()), "%s: %q", name, content)

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/kafka"
+	"github.com/postrider/postrider/relay/internal/kafka/settings"
 )
 
 // TestReference checks the generated part of the configuration reference; -update rewrites it.
@@ -97,8 +97,8 @@ func kafkaReference() string {
 	var b strings.Builder
 	b.WriteString("\n### Kafka properties\n\nThese go under `kafka`, as in `kafka.client.id`.\n\n" +
 		"|Property|Default|Description|\n|---|---|---|\n")
-	for _, p := range kafka.Properties() {
-		if p.Kind == kafka.Applied {
+	for _, p := range settings.Properties() {
+		if p.Kind == settings.Applied {
 			fmt.Fprintf(&b, "|`%s`|%s|%s|\n", p.Name, code(p.Default), cell(p.Doc))
 		}
 	}

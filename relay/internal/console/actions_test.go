@@ -14,8 +14,8 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/source/sqlite"
 	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -133,7 +133,7 @@ func TestReplayWarnsAboutOrderAndContinuesPastItsLimit(t *testing.T) {
 
 // interruptedStore calls interrupt between the first batch of a retry and the next.
 type interruptedStore struct {
-	*sqlite.Store
+	*table.Store
 	interrupt func()
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/source/sqlite"
 	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -32,7 +33,7 @@ func init() { ops.MinTimeLimit = 2 * time.Minute }
 type fixture struct {
 	t      *testing.T
 	db     *sql.DB
-	store  *sqlite.Store
+	store  *table.Store
 	server *Server
 	relay  condition.Condition
 	role   Role        // of the user "alice", who sends the requests
@@ -61,7 +62,7 @@ func newFixture(t *testing.T, configure ...func(*Options)) *fixture {
 	}
 	o.Config = store.NewTarget(&o.Config.Config) // A change may have named the brokers.
 	cfg := o.Config
-	f.store, err = sqlite.Open(t.Context(), event.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name,
+	f.store, err = table.Open(t.Context(), sqlite.TableAccess, event.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name,
 		Table: cfg.Table(), Claim: cfg.Relay.Claim, Lanes: int32(cfg.Relay.Lanes), OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout})
 	f.must(err)
 	t.Cleanup(func() { _ = f.store.Close() })

@@ -23,6 +23,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/source/sqlite"
 	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -93,7 +94,7 @@ type Demo struct {
 	book      *book
 	shop      *shop
 	relay     *engine.Relay
-	admin     *sqlite.Store
+	admin     *table.Store
 	recorder  *recorder
 	consumers []*consumer
 
@@ -199,11 +200,11 @@ const lanes = 16
 // openRelay starts the real relay over the real store and sink, as `postrider run` composes them.
 func (d *Demo) openRelay(ctx context.Context) error {
 	o := event.StoreOptions{URL: databaseURL(d.ordersPath()), Name: outboxName, Relay: outboxName, Table: ownTable(), Claim: event.ClaimLanes, Lanes: lanes}
-	queue, err := sqlite.Open(ctx, o)
+	queue, err := table.Open(ctx, sqlite.TableAccess, o)
 	if err != nil {
 		return fmt.Errorf("open the outbox: %w", err)
 	}
-	if d.admin, err = sqlite.Open(ctx, o); err != nil {
+	if d.admin, err = table.Open(ctx, sqlite.TableAccess, o); err != nil {
 		_ = queue.Close()
 		return fmt.Errorf("open the outbox: %w", err)
 	}
@@ -214,14 +215,14 @@ func (d *Demo) openRelay(ctx context.Context) error {
 		return err
 	}
 	cfg := store.NewTarget(d.config())
-	group := store.MemberOptions(cfg, lineage.SiteOf(outboxName, table, nil))
+	group := store.MemberOptions(cfg, lineage.NewSite(table, lineage.Options{Outbox: outboxName}))
 	p, err := cfg.Cluster.Linked(d.o.Logger).Publisher(ctx, conn.Options{}, &group, group.Topic.Flows)
 	if err != nil {
 		_ = queue.Close()
 		return err
 	}
 	ro := engine.Options{
-		Name: outboxName, Store: queue, Claim: event.ClaimLanes, Lanes: p.Group, LaneCount: lanes, SpreadFrom: engine.SpreadFrom,
+		Store: queue, Claim: event.ClaimLanes, Lanes: p.Group, LaneCount: lanes, SpreadFrom: engine.SpreadFrom,
 		Router:       cfg.Router(),
 		Hooks:        hooks.Set{Hooks: d.metrics, Observers: []hooks.Observer{d.traffic}},
 		DrainTimeout: 3 * time.Second,

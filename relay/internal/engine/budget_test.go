@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share/budget"
+	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
 func TestBudget_EventIsReleasedOnce(t *testing.T) {
@@ -19,14 +20,10 @@ func TestBudget_EventIsReleasedOnce(t *testing.T) {
 	require.Zero(t, b.Used())
 }
 
-type transactionalSink struct{ event.Sink }
-
-func (transactionalSink) Transactional() bool { return true }
-
 func TestBudget_AtLeastOnceRisksThreeBatchesWithAnyNumberOfFlows(t *testing.T) {
 	inFlight := func(s event.Sink) int {
-		return New(Options{Batch: 10, Flows: []event.Sink{s, s, s}}).budget.Limit().Events
+		return unstarted(Options{Batch: 10, Flows: []event.Sink{s, s, s}}).budget.Limit().Events
 	}
-	require.Equal(t, 30, inFlight(struct{ event.Sink }{}))
-	require.Equal(t, 60, inFlight(transactionalSink{}))
+	require.Equal(t, 30, inFlight(new(relaytest.FakeSink)))
+	require.Equal(t, 60, inFlight(new(relaytest.FakeTransactions)))
 }

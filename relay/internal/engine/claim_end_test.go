@@ -43,7 +43,7 @@ func TestCase_C09_EndInTheClaim(t *testing.T) {
 				so := r.store
 				so.Claim = event.ClaimRows
 				o := r.opts
-				o.Claim, o.Store, o.Sink = event.ClaimRows, &farStore{r.db.Open(so), c.away}, r.kafka.Sink(r.sink)
+				o.Claim, o.Store, o.Flows = event.ClaimRows, &farStore{r.db.Open(so), c.away}, []event.Sink{r.kafka.Sink(r.sink)}
 				r.commit("K-1", "K-2")
 				ctx, cancel := context.WithCancel(t.Context())
 				time.AfterFunc(500*time.Millisecond, cancel)

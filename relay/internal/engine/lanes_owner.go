@@ -21,7 +21,7 @@ import (
 type owner struct {
 	laneCount int32 // It is 0 in other claim modes.
 	flows     int32 // Without lanes, keys are hashed over the flows.
-	store     *resolvedStore
+	store     event.Store
 	group     event.Lanes
 	gate      *gate.Gate
 	unmarked  *unmarked
@@ -46,7 +46,7 @@ type owner struct {
 	cancelFetch context.CancelCauseFunc // It cancels the latest Fetch.
 }
 
-func newOwner(o Options, store *resolvedStore, g *gate.Gate, wake func(), maxBlockingRows int, st *status) *owner {
+func newOwner(o Options, store event.Store, g *gate.Gate, wake func(), maxBlockingRows int, st *status) *owner {
 	w := &owner{
 		laneCount: o.LaneCount, flows: int32(len(o.Flows)), store: store, group: o.Lanes, gate: g, wake: wake,
 		hooks: o.Hooks, log: o.Logger, status: st, maxBlockingRows: maxBlockingRows, drainTimeout: o.DrainTimeout,
@@ -123,7 +123,7 @@ func (w *owner) expectsLanes() bool {
 	return time.Since(w.changedAt) < laneQuietPeriod
 }
 
-// storeLanes lists the owned lanes in the form that LaneStore.Own takes.
+// storeLanes lists the owned lanes in the form that Store.Own takes.
 func (w *owner) storeLanes() []event.OwnLane {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -142,21 +142,20 @@ func (w *owner) Low(lane int32) (low string, ok bool) {
 	if !owned {
 		return "", false
 	}
-	low = w.store.lanes.Low()
+	low = w.store.Low()
 	after, _ := w.generationOf(lane)
 	return low, low != "" && before == after
 }
 
-// Load tells the group whether more relays are needed. It counts the events that were marked, and the reads that left no
-// backlog or failed.
+// Load implements event.LaneKeeper.
 func (w *owner) Load() (marked, caughtUp uint64) {
 	return w.status.settled.Load(), w.status.caughtUp.Load()
 }
 
-// Attempts tells the group whether this relay's work keeps failing.
+// Attempts implements event.LaneKeeper.
 func (w *owner) Attempts() *attempts.Counter { return &w.status.attempts }
 
-// HasUnsettled reports whether events may be in Kafka that neither the table nor Unmarked shows as published.
+// HasUnsettled implements event.LaneKeeper.
 func (w *owner) HasUnsettled() bool { return w.status.unsettled.Load() > 0 }
 
 // generationOf returns the generation of the assignment, and whether it includes the lane.
@@ -239,7 +238,7 @@ func (w *owner) syncStore(ctx context.Context) error {
 	if !w.stale {
 		return nil
 	}
-	if err := w.store.lanes.Own(ctx, w.storeLanes()); err != nil {
+	if err := w.store.Own(ctx, w.storeLanes()); err != nil {
 		return fmt.Errorf("read the lanes: %w", err)
 	}
 	w.stale = false

@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -91,7 +90,7 @@ func (w *owner) startReading(ctx context.Context, lanes []event.TakenLane) error
 		own = append(own, event.OwnLane{Lane: l.Lane, Low: l.Low})
 	}
 	w.stale = true // It stays so if any step below fails.
-	if err := w.store.lanes.Own(ctx, own); err != nil {
+	if err := w.store.Own(ctx, own); err != nil {
 		return fmt.Errorf("read the lanes: %w", err)
 	}
 	ds, err := readBlockingRows(ctx, w.store, w.maxBlockingRows)
@@ -113,9 +112,9 @@ func (w *owner) startReading(ctx context.Context, lanes []event.TakenLane) error
 func (w *owner) markSent(ctx context.Context, lane int32, sent []event.SentRow) (marked int, err error) {
 	const rowsPerStatement = 2000
 	for part := range slices.Chunk(sent, rowsPerStatement) {
-		outs, anyMarked, err := missingMarks(ctx, w.store, part)
+		outs, anyMarked, err := event.MissingMarks(ctx, w.store, part)
 		if err == nil && anyMarked {
-			err = w.store.awaitStandby(ctx)
+			err = w.store.AwaitStandby(ctx)
 		}
 		if err != nil {
 			return marked, err
@@ -133,59 +132,6 @@ func (w *owner) markSent(ctx context.Context, lane int32, sent []event.SentRow) 
 		marked += len(outs) - len(result.rejected)
 	}
 	return marked, nil
-}
-
-// MissingMarks returns the outcomes for Settle that make the table show these events as sent, as kafka.Group.Reset requires.
-// It leaves out a row that now holds another event, or that an operator has queued again.
-func MissingMarks(ctx context.Context, store event.LaneStore, sent []event.SentRow) ([]event.Outcome, error) {
-	marks, _, err := missingMarks(ctx, resolveStore(store), sent)
-	return marks, err
-}
-
-func missingMarks(ctx context.Context, store *resolvedStore, sent []event.SentRow) (marks []event.Outcome, anyMarked bool, err error) {
-	receipts, rows := make(map[event.SentRow]event.Receipt, len(sent)), make([]event.RowID, len(sent))
-	for i, s := range sent {
-		rows[i], receipts[event.SentRow{Row: s.Row, Event: s.Event}] = s.Row, s.Receipt
-	}
-	slices.Sort(rows)
-	rows = slices.Compact(rows)
-	unsettled, err := store.lanes.Unsettled(ctx, rows)
-	if err != nil {
-		return nil, false, err
-	}
-	for _, u := range unsettled {
-		receipt, ok := receipts[event.SentRow{Row: u.Row, Event: event.HashEvent(u.Identity())}]
-		if !ok { // Progress from release 66410a9 has no tags.
-			receipt, ok = receipts[event.SentRow{Row: u.Row, Event: event.HashEvent(u.EventID)}]
-		}
-		if ok {
-			marks = append(marks, event.Outcome{Row: u.Row, EventID: u.EventID, Tag: u.Tag, From: u.State, State: event.StateSent, Receipt: receipt})
-		}
-	}
-	marks, err = withoutReplayed(ctx, store, marks)
-	return marks, len(unsettled) < len(rows), err
-}
-
-// withoutReplayed drops the recovered marks whose receipt is already in a FAILED row. Such a row was marked and
-// then queued by an operator; marking it again would cancel the replay.
-func withoutReplayed(ctx context.Context, store *resolvedStore, outs []event.Outcome) ([]event.Outcome, error) {
-	failed := map[string]event.Receipt{}
-	for i := range outs {
-		if outs[i].From == event.StateFailed {
-			failed[string(outs[i].Row)] = outs[i].Receipt
-		}
-	}
-	if store.admin == nil || len(failed) == 0 {
-		return outs, nil
-	}
-	replayed := map[event.RowID]bool{}
-	err := store.visitFailed(ctx, slices.Sorted(maps.Keys(failed)), func(r *event.EventRow) error {
-		if receipt, ok := failed[string(r.Row)]; ok && r.Receipt != nil && *r.Receipt == receipt {
-			replayed[r.Row] = true
-		}
-		return nil
-	})
-	return slices.DeleteFunc(outs, func(o event.Outcome) bool { return replayed[o.Row] }), err
 }
 
 // logRevived reports published events that a former owner had marked DEAD. An operator who was alerted to them no

@@ -28,9 +28,9 @@ type pendingMark struct {
 type settlers []*settler
 
 // newSettlers creates two settlers if there are several flows and the database gains from it, and otherwise one.
-func newSettlers(o Options, store *resolvedStore, w *owner, g *gate.Gate, b *budget.Budget, st *status) settlers {
+func newSettlers(o Options, store event.Store, w *owner, g *gate.Gate, b *budget.Budget, st *status) settlers {
 	n := min(len(o.Flows), 2)
-	if store.singleWriter {
+	if store.SingleWriter() {
 		n = 1
 	}
 	all := make(settlers, n)
@@ -70,7 +70,7 @@ func (all settlers) awaitsRetry(now time.Time) bool {
 // settler writes outcomes to the table. Everything that gathers during one statement goes into the next. The budget and
 // the limit on late events bound its queue.
 type settler struct {
-	store       *resolvedStore
+	store       event.Store
 	owner       *owner
 	gate        *gate.Gate
 	budget      *budget.Budget
@@ -90,7 +90,7 @@ type settler struct {
 	errorDelay   retryDelay
 }
 
-func newSettler(o Options, store *resolvedStore, w *owner, g *gate.Gate, b *budget.Budget, st *status) *settler {
+func newSettler(o Options, store event.Store, w *owner, g *gate.Gate, b *budget.Budget, st *status) *settler {
 	return &settler{
 		store: store, owner: w, gate: g, budget: b, status: st, hooks: o.Hooks, log: o.Logger,
 		maxBatch: 2 * o.Batch, ready: make(chan struct{}, 1),
@@ -310,7 +310,7 @@ func (s *settler) write(ctx context.Context, w *markWrite) (markResult, error) {
 		}
 		result, err := writeMarks(ctx, s.store, w.outs)
 		if err == nil && w.repeated {
-			err = s.store.awaitStandby(ctx)
+			err = s.store.AwaitStandby(ctx)
 		}
 		if err == nil {
 			s.errorDelay.reset()
@@ -348,7 +348,7 @@ func (s *settler) writeLast(ctx context.Context, w *markWrite) (markResult, erro
 	defer cancel()
 	result, err := writeMarks(last, s.store, w.outs)
 	if err == nil && w.repeated {
-		err = s.store.awaitStandby(last)
+		err = s.store.AwaitStandby(last)
 	}
 	return result, err
 }

@@ -23,7 +23,7 @@ const (
 
 // allowLinger precedes the settlers' start. Among many outboxes, the slots of unmarked transactions would take more connections.
 func (r *Relay) allowLinger(ctx context.Context) {
-	if share.From(ctx) != nil || r.o.UntilDrained || r.send[0].sink.awaitsMarks {
+	if share.From(ctx) != nil || r.o.UntilDrained || r.o.PromptMarks {
 		return
 	}
 	for _, s := range r.settle {

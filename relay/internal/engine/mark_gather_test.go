@@ -52,18 +52,14 @@ func TestSettler_GathersOnlyAFewMarks(t *testing.T) {
 	}
 }
 
-type parkedEventsSink struct{ event.Sink }
-
-func (parkedEventsSink) AwaitsMarks() bool { return true }
-
 func TestMarks_LingerOnlyIfNothingWaitsForThem(t *testing.T) {
 	lingers := func(ctx context.Context, o Options) bool {
-		r := New(o)
+		r := unstarted(o)
 		r.allowLinger(ctx)
 		return r.settle[0].spacing() == markLinger
 	}
 	require.True(t, lingers(t.Context(), Options{}))
 	require.False(t, lingers(t.Context(), Options{UntilDrained: true}))
-	require.False(t, lingers(t.Context(), Options{Sink: parkedEventsSink{}}))
+	require.False(t, lingers(t.Context(), Options{PromptMarks: true}))
 	require.False(t, lingers(share.With(t.Context(), &share.Set{}), Options{}))
 }

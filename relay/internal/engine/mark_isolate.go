@@ -33,14 +33,14 @@ type markResult struct {
 // isolation writes one batch of outcomes around the rows that the table rejects.
 type isolation struct {
 	markResult
-	store    *resolvedStore
+	store    event.Store
 	began    time.Time
 	failures int
 }
 
 // writeMarks writes every outcome that the table accepts. An error means that the database is unavailable. Some
 // outcomes may have been written, and the call can be repeated.
-func writeMarks(ctx context.Context, store *resolvedStore, outs []event.Outcome) (markResult, error) {
+func writeMarks(ctx context.Context, store event.Store, outs []event.Outcome) (markResult, error) {
 	x := isolation{store: store, began: time.Now(), markResult: markResult{rejected: map[event.RowID]rejection{}}}
 	err := x.write(ctx, outs)
 	if err == nil {
@@ -105,7 +105,7 @@ func (x *isolation) exhausted() bool {
 
 // checkLost finds published events whose mark missed a row that would be read again.
 func (x *isolation) checkLost(ctx context.Context, outs []event.Outcome) error {
-	if x.store.lanes == nil || len(x.lost) == 0 {
+	if len(x.lost) == 0 {
 		return nil
 	}
 	sent := make(map[event.RowID]*event.Outcome, len(outs))
@@ -118,7 +118,7 @@ func (x *isolation) checkLost(ctx context.Context, outs []event.Outcome) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	left, err := x.store.lanes.Unsettled(ctx, rows)
+	left, err := x.store.Unsettled(ctx, rows)
 	for _, u := range left {
 		if o := sent[u.Row]; o != nil && o.Identity() == u.Identity() && u.State != event.StateDead {
 			x.rejected[u.Row] = rejection{err: event.ErrNoEffect, state: u.State}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
 // interruptedStore rejects any batch with row 2, and is unavailable the first time that row comes alone.
@@ -33,8 +34,8 @@ func (s *interruptedStore) Settle(_ context.Context, outs []event.Outcome) ([]ev
 
 func TestRejectedMark_OutageDuringIsolationUsesNoAttempt(t *testing.T) {
 	t.Parallel()
-	store := &interruptedStore{}
-	s := &settler{store: resolveStore(store), owner: &owner{}, status: &status{}, log: slog.New(slog.DiscardHandler)}
+	store := &interruptedStore{Store: relaytest.NewFakeDB().Open(relaytest.FakeStoreOptions{})}
+	s := &settler{store: store, owner: &owner{}, status: &status{}, log: slog.New(slog.DiscardHandler)}
 	var w markWrite
 	for _, row := range []event.RowID{"1", "2"} {
 		out := event.Outcome{Row: row, From: event.StateFailed, State: event.StateFailed, Attempt: true}

@@ -40,7 +40,7 @@ type unmarkedRow struct {
 
 // unmarked retries rejected marks apart from the settlers, and keeps their rows from being read again meanwhile.
 type unmarked struct {
-	store *resolvedStore
+	store event.Store
 	owner *owner
 	gate  *gate.Gate
 	log   *slog.Logger
@@ -236,7 +236,7 @@ func (u *unmarked) retry(ctx context.Context) (done int) {
 	rows, outs := u.next()
 	result, err := writeMarks(ctx, u.store, outs)
 	if err == nil && len(result.rejected) < len(outs) {
-		err = u.store.awaitStandby(ctx)
+		err = u.store.AwaitStandby(ctx)
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -278,12 +278,10 @@ func (u *unmarked) retry(ctx context.Context) (done int) {
 	return done
 }
 
-// UnmarkedChanged signals that Unmarked has a new answer for some lane.
+// UnmarkedChanged implements event.LaneKeeper.
 func (w *owner) UnmarkedChanged() <-chan struct{} { return w.unmarked.changed }
 
-// Unmarked lists a lane's published events whose marks were rejected, for Lanes that can pass them on in
-// TakenLane.Sent. version changes with the list. Calling saved lets the sink forget the transactions that published
-// them.
+// Unmarked implements event.LaneKeeper.
 func (w *owner) Unmarked(lane int32) (sent []event.SentRow, version uint64, saved func()) {
 	u := w.unmarked
 	u.mu.Lock()

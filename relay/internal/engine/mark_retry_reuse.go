@@ -23,10 +23,10 @@ func (u *unmarked) excluded() map[event.RowID]string {
 // dropReused forgets the excluded rows whose ids belong to other events by now, as after a TRUNCATE. It reports whether
 // the last read may have skipped such an event.
 func (u *unmarked) dropReused(ctx context.Context, excluded map[event.RowID]string) (skipped bool) {
-	if u.store.lanes == nil || len(excluded) == 0 {
+	if len(excluded) == 0 {
 		return false
 	}
-	current, err := u.store.lanes.Unsettled(ctx, slices.Collect(maps.Keys(excluded)))
+	current, err := u.store.Unsettled(ctx, slices.Collect(maps.Keys(excluded)))
 	if err != nil {
 		if ctx.Err() == nil {
 			u.log.Warn("cannot check unmarked rows; retrying", "error", err.Error())
@@ -56,7 +56,7 @@ func (u *unmarked) dropReused(ctx context.Context, excluded map[event.RowID]stri
 // busyRowReused reports whether, after a failed read, the row id of an event in flight belongs to another event. A read
 // would skip that one and let later events of its key pass, so it must wait until the old event is settled.
 func (p *poller) busyRowReused(ctx context.Context) (bool, error) {
-	if p.store.lanes == nil || !p.interrupted {
+	if !p.interrupted {
 		return false, nil
 	}
 	busy := map[event.RowID]string{}
@@ -64,7 +64,7 @@ func (p *poller) busyRowReused(ctx context.Context) (bool, error) {
 	if len(busy) == 0 {
 		return false, nil
 	}
-	current, err := p.store.lanes.Unsettled(ctx, slices.Collect(maps.Keys(busy)))
+	current, err := p.store.Unsettled(ctx, slices.Collect(maps.Keys(busy)))
 	reused := func(now event.UnsettledRow) bool { return now.Identity() != busy[now.Row] }
 	return slices.ContainsFunc(current, reused), err
 }

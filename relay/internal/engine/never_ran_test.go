@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
 // closedLanes notes that it was closed.
@@ -25,7 +26,7 @@ func (l *closedLanes) Run(ctx context.Context, _ event.LaneKeeper) error {
 }
 
 // refusingStore has no table to give.
-type refusingStore struct{ event.LaneStore }
+type refusingStore struct{ event.Store }
 
 func (refusingStore) Acquire(context.Context, func(string)) (<-chan struct{}, error) {
 	return nil, errors.New("no table")
@@ -47,8 +48,8 @@ func (s *closedSink) Close(context.Context) error {
 // TestRun_ClosesLanesThatItNeverRan: what was opened for a run that does not come about is closed.
 func TestRun_ClosesLanesThatItNeverRan(t *testing.T) {
 	t.Parallel()
-	lanes, sink := &closedLanes{}, &closedSink{}
-	r := engine.New(engine.Options{Store: refusingStore{}, Sink: sink, Claim: event.ClaimLanes, Lanes: lanes, LaneCount: 1})
+	lanes, sink := &closedLanes{}, &closedSink{Sink: new(relaytest.FakeSink)}
+	r := engine.New(engine.Options{Store: refusingStore{relaytest.NewFakeDB().Open(relaytest.FakeStoreOptions{})}, Flows: []event.Sink{sink}, Claim: event.ClaimLanes, Lanes: lanes, LaneCount: 1})
 	require.ErrorContains(t, r.Run(t.Context()), "no table")
 	require.Equal(t, 1, lanes.closed)
 	require.Equal(t, 1, sink.closed)

@@ -135,7 +135,7 @@ func TestRelay_SweepFound(t *testing.T) {
 		var log safeBuffer
 		db := relaytest.NewFakeDB()
 		s := &sweptStore{FakeStore: db.Open(relaytest.FakeStoreOptions{})}
-		l := engine.New(engine.Options{Store: s, Sink: relaytest.NewFakeKafka(1).Sink(relaytest.FakeSinkOptions{}),
+		l := engine.New(engine.Options{Store: s, Flows: []event.Sink{relaytest.NewFakeKafka(1).Sink(relaytest.FakeSinkOptions{})},
 			Logger: slog.New(slog.NewJSONHandler(&log, nil))})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)

@@ -122,7 +122,7 @@ func (p *poller) logAhead(now time.Time) {
 	if now.Sub(p.aheadLogged) < time.Minute {
 		return
 	}
-	if ahead := p.store.ahead(); ahead.Keys > 0 {
+	if ahead := p.store.HeldKeys().Summary(); ahead.Keys > 0 {
 		p.aheadLogged = now
 		p.log.Warn("an event is dated in the future without being scheduled; later events of its key wait until it is due",
 			"event_id", ahead.EventID, "row", ahead.Row, "due_in", ahead.Wait.Round(time.Second).String(), "blocked_keys", ahead.Keys,

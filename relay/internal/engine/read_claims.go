@@ -12,7 +12,7 @@ import (
 
 // rejectedClaims lists the rows that cannot be claimed, oldest first. It omits those that were only briefly locked.
 func (p *poller) rejectedClaims() []event.Unclaimed {
-	rows := slices.DeleteFunc(p.store.unclaimed(), func(u event.Unclaimed) bool { return !u.Confirmed })
+	rows := slices.DeleteFunc(p.store.Unclaimed(), func(u event.Unclaimed) bool { return !u.Confirmed })
 	slices.SortFunc(rows, func(a, b event.Unclaimed) int { return gate.CompareRows(a.Row, b.Row) })
 	return rows
 }

@@ -21,7 +21,7 @@ func (r *Relay) drained() bool {
 // rescanned reports whether the last read covered the rows below the store's position too. If not, it arranges for
 // the next one to do so. That can take a pass over the table, so it is done once for each set of lanes.
 func (p *poller) rescanned(ctx context.Context) bool {
-	if p.store.rescanner == nil || p.owner.ownsNothing() {
+	if p.owner.ownsNothing() {
 		return true
 	}
 	p.owner.readLock <- struct{}{}
@@ -32,7 +32,7 @@ func (p *poller) rescanned(ctx context.Context) bool {
 	}
 	fetchCtx, end := p.owner.fetchContext(ctx)
 	defer end(nil)
-	if err := p.store.rescanner.Rescan(fetchCtx); err != nil {
+	if err := p.store.Rescan(fetchCtx); err != nil {
 		if ctx.Err() == nil {
 			p.log.Warn("cannot check for events below the read position; retrying", "error", err.Error())
 		}
@@ -45,7 +45,7 @@ func (p *poller) rescanned(ctx context.Context) bool {
 // claimsOutstanding reports whether rows claimed by another relay may still fall to this one, so that the outbox is
 // not drained. A claim behind a DEAD or waiting FAILED row of its key does not count, just as a NEW row there does not.
 func (p *poller) claimsOutstanding(ctx context.Context) bool {
-	if p.gate.AwaitsClaim() || len(p.store.unclaimed()) > 0 {
+	if p.gate.AwaitsClaim() || len(p.store.Unclaimed()) > 0 {
 		return true
 	}
 	p.owner.readLock <- struct{}{}

@@ -13,7 +13,7 @@ import (
 
 // poller turns a Store into a stream of batches. Only the reader's goroutine changes it, except for override.
 type poller struct {
-	store   *resolvedStore
+	store   event.Store
 	owner   *owner
 	gate    *gate.Gate
 	spread  *spread
@@ -54,7 +54,7 @@ type poller struct {
 	rescannedIn  *int                 // The owner's generation at the last rescan.
 }
 
-func newPoller(o Options, store *resolvedStore, w *owner, g *gate.Gate, s *spread, wake chan struct{}) *poller {
+func newPoller(o Options, store event.Store, w *owner, g *gate.Gate, s *spread, wake chan struct{}) *poller {
 	return &poller{
 		store: store, owner: w, gate: g, spread: s, interval: o.PollInterval, maxKeys: o.MaxBlockedKeys,
 		log: o.Logger, hooks: o.Hooks, wake: wake, more: true, adaptive: o.AdaptivePolling, spacing: o.BatchInterval,
@@ -123,7 +123,7 @@ func (p *poller) fetch(ctx context.Context, f event.Fetch, now time.Time) (got e
 	}
 	views := viewsOf(evs)
 	p.spread.assign(got.More, len(evs), now)
-	if p.gate.ApplyBarriers(views, !got.More && len(p.store.unclaimed()) == 0) {
+	if p.gate.ApplyBarriers(views, !got.More && len(p.store.Unclaimed()) == 0) {
 		got.More = true // The new heads may be due, or new barriers may have older rows.
 	}
 	if len(evs) > 0 && p.owner.unmarked.dropReused(ctx, excluded) {
@@ -157,10 +157,7 @@ func (p *poller) query(ctx context.Context, f event.Fetch) (got event.Fetched, e
 
 // logSweep reports events that polling should have found long ago.
 func (p *poller) logSweep() {
-	if p.store.sweeper == nil {
-		return
-	}
-	if found := p.store.sweeper.SweepFound(); found > p.swept {
+	if found := p.store.SweepFound(); found > p.swept {
 		p.log.Error("a table sweep found events that polling had missed; sending them now",
 			"events", found-p.swept,
 			"hint", "unless the status of these rows was changed with SQL, "+
@@ -172,9 +169,6 @@ func (p *poller) logSweep() {
 // redirect applies the topics that an operator has chosen. Only an event with a retry count can have one, so others
 // cost no query.
 func (p *poller) redirect(ctx context.Context, evs []*tracked) error {
-	if p.store.redirector == nil {
-		return nil
-	}
 	var rows []event.RowID
 	for _, e := range evs {
 		if e.RetryCount > 0 {
@@ -184,7 +178,7 @@ func (p *poller) redirect(ctx context.Context, evs []*tracked) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	topics, err := p.store.redirector.Redirects(ctx, rows)
+	topics, err := p.store.Redirects(ctx, rows)
 	for _, e := range evs {
 		if topic := topics[e.Row]; topic != "" {
 			e.Topic, e.redirected = topic, true

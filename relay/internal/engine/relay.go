@@ -18,16 +18,14 @@ import (
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
-// Options configures a Relay. Store, Sink and Router.Default are required.
+// Options configures a Relay. Store and Flows are required.
 type Options struct {
-	Name  string // relay.name, in logs
 	Store event.Store
-	Sink  event.Sink
 	Claim event.ClaimMode // defaults to ClaimSingle
-	// Lanes and LaneCount are required with ClaimLanes, for which Store is a LaneStore.
+	// Lanes and LaneCount are required with ClaimLanes.
 	Lanes     event.Lanes
 	LaneCount int32
-	// Flows, when set, replace Sink. They send concurrently, each the events of its own share of the keys.
+	// Flows send concurrently, each the events of its own share of the keys.
 	Flows []event.Sink
 	// SpreadFrom is how many events must wait for one flow before the others help it (claim: lanes). With 0, each lane
 	// always uses its own flow.
@@ -43,6 +41,10 @@ type Options struct {
 	Batch        int           // events per batch; defaults to 3000
 	BatchBytes   int64         // bytes per batch; defaults to 8 MiB
 	PollInterval time.Duration // longest pause when idle; defaults to 500 ms
+	// BacklogBatch lets a Write join several reads of a backlog, up to this many events.
+	BacklogBatch int
+	// PromptMarks says that someone else holds a key back until its rows are marked.
+	PromptMarks bool
 	// BatchInterval is the least time between batches that are not full. An event that arrives alone does not wait.
 	BatchInterval time.Duration
 	// AdaptivePolling polls more often than PollInterval if an empty read is cheap, above all after recent events.
@@ -73,9 +75,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Claim != event.ClaimLanes {
 		o.LaneCount = 0
-	}
-	if len(o.Flows) == 0 {
-		o.Flows = []event.Sink{o.Sink}
 	}
 	if o.Batch <= 0 {
 		o.Batch = 3000
@@ -127,29 +126,25 @@ type Relay struct {
 func New(o Options) *Relay {
 	o = o.withDefaults()
 	r := &Relay{o: o, wake: make(chan struct{}, wakeBuffer)}
-	store := resolveStore(o.Store)
-	sinks := make([]resolvedSink, len(o.Flows))
-	for i, sink := range o.Flows {
-		sinks[i] = resolveSink(sink)
-	}
+	store := o.Store
 	// The budget is three batches: one being read, one in flight, one being marked. Two flows split each read, and need
 	// twice as many events to fill their transactions. Without transactions, each event in flight is one that a crash
 	// can repeat.
 	events := 3 * o.Batch
-	if sinks[0].transactional {
+	if o.Flows[0].Transactional() {
 		events *= min(len(o.Flows), 2)
 	}
-	events = max(events, 3*sinks[0].backlogBatch)
+	events = max(events, 3*o.BacklogBatch)
 	r.budget = budget.New(budget.Amount{Events: events, Bytes: 3 * o.BatchBytes})
 	r.gate = gate.NewGate(gate.Options{
-		SkipDead: o.OnDead == event.OnDeadSkip, OpaqueRows: store.opaqueRows, HeldByStore: store.holdsBack,
+		SkipDead: o.OnDead == event.OnDeadSkip, OpaqueRows: store.OpaqueRows(), HeldByStore: store.HeldKeys().Has,
 		Lanes: o.LaneCount, LaneOf: event.LaneOf, OnReopen: r.Wake,
 	})
 	r.owner = newOwner(o, store, r.gate, r.Wake, r.maxBlockingRows(), &r.status)
 	r.spread = newSpread(o, r.gate, r.longestQueue)
 	r.poller = newPoller(o, store, r.owner, r.gate, r.spread, r.wake)
 	r.settle = newSettlers(o, store, r.owner, r.gate, r.budget, &r.status)
-	for i, sink := range sinks {
+	for i, sink := range o.Flows {
 		s := newSender(o, sink, r.owner, r.gate, r.budget, r.settle.of(i), &r.status)
 		s.idle, r.send = r.poller.sent, append(r.send, s)
 	}

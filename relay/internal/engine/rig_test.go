@@ -105,7 +105,7 @@ func (r *rig) run() *life {
 func (l *life) produce(r *rig, o *engine.Options) {
 	if r.group == nil {
 		sink := r.kafka.Sink(r.sink)
-		l.sinks, o.Sink = []producer{sink}, sink
+		l.sinks, o.Flows = []producer{sink}, []event.Sink{sink}
 		return
 	}
 	l.member = r.group.Member()

@@ -20,7 +20,7 @@ const unavailableWait = 3 * time.Second
 // the results into outcomes for its settler.
 type sender struct {
 	o      Options
-	sink   resolvedSink
+	sink   event.Sink
 	queue  *budget.Queue[*tracked]
 	owner  *owner
 	gate   *gate.Gate
@@ -44,11 +44,11 @@ type sender struct {
 	outageRetry  time.Time            // When the latest event that found its destination unavailable is tried again.
 }
 
-func newSender(o Options, sink resolvedSink, w *owner, g *gate.Gate, b *budget.Budget, s *settler,
+func newSender(o Options, sink event.Sink, w *owner, g *gate.Gate, b *budget.Budget, s *settler,
 	st *status) *sender {
 	return &sender{
 		o: o, sink: sink, queue: budget.NewQueue[*tracked](), owner: w, gate: g, budget: b, settle: s, status: st,
-		ramp:       budget.Ramp{First: o.Batch, Largest: sink.backlogBatch, ThrottledSince: sink.throttledSince},
+		ramp:       budget.Ramp{First: o.Batch, Largest: o.BacklogBatch, ThrottledSince: sink.ThrottledSince},
 		setupDelay: retryDelay{first: 500 * time.Millisecond, longest: 15 * time.Second},
 		stallDelay: retryDelay{first: 50 * time.Millisecond, longest: time.Second},
 		late:       newLateEvents(o), firstRefused: map[string]time.Time{}, wake: make(chan struct{}, 1),
@@ -60,7 +60,7 @@ func (s *sender) run(readCtx, drainCtx context.Context) {
 	var last int64
 	var took time.Duration
 	for {
-		limit := budget.Amount{Events: s.batchLimit(), Bytes: s.writeBytes(last)}
+		limit := budget.Amount{Events: s.batchLimit(), Bytes: min(s.o.BatchBytes, s.sink.NextWriteBytes(last))}
 		if s.ramp.Started() { // Otherwise each flow would meet a new quota with a full batch instead of its share of a read.
 			s.gather(readCtx, limit, took)
 			limit.Events = s.ramp.Limit() // Another flow may have been throttled meanwhile.
@@ -108,14 +108,6 @@ func (s *sender) batchLimit() int {
 		s.ramp.Restart()
 	}
 	return s.ramp.Limit()
-}
-
-// writeBytes limits the next Write, given the size of the last.
-func (s *sender) writeBytes(last int64) int64 {
-	if s.sink.sizer != nil {
-		return min(s.o.BatchBytes, s.sink.sizer.NextWriteBytes(last))
-	}
-	return s.o.BatchBytes
 }
 
 // shutDown waits for late results and the dead-letter writes that they cause, then closes the sink.

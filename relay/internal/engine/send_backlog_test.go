@@ -28,8 +28,6 @@ type growingSink struct {
 	throttledAt time.Time
 }
 
-func (*growingSink) BacklogBatch() int { return 40 }
-
 func (s *growingSink) ThrottledSince(at time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,9 +63,9 @@ func (s slowReads) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, err
 func (s *growingSink) drain(t *testing.T) func(prefix string, events int) []int {
 	r := newRig(t, 1)
 	s.Sink = r.kafka.Sink(r.sink)
-	r.opts.Store, r.opts.Sink, r.opts.Batch = r.db.Open(r.store), s, 10
+	r.opts.Store, r.opts.Flows, r.opts.Batch, r.opts.BacklogBatch = r.db.Open(r.store), []event.Sink{s}, 10, 40
 	if s.twoFlows {
-		r.opts.Store, r.opts.Sink, r.opts.Flows = slowReads{r.opts.Store}, nil, []event.Sink{s, s}
+		r.opts.Store, r.opts.Flows = slowReads{r.opts.Store}, []event.Sink{s, s}
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error)

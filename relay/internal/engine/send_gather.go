@@ -13,7 +13,7 @@ const maxGather = 500 * time.Millisecond
 // gather lets a batch fill while the reader is working through a backlog. A transaction pays for each partition that it
 // touches, so the wait is worth up to twice the time that the last one took.
 func (s *sender) gather(ctx context.Context, limit budget.Amount, lastWrite time.Duration) {
-	if s.sink.backlogBatch <= s.o.Batch || !s.backlog.Load() || s.queue.Len() == 0 {
+	if s.o.BacklogBatch <= s.o.Batch || !s.backlog.Load() || s.queue.Len() == 0 {
 		return
 	}
 	// The budget is three batches. So two flows can each have this much waiting, and as much again in flight.

@@ -27,7 +27,7 @@ func TestSender_WaitsForMoreReadsOnlyInABacklog(t *testing.T) {
 		"a quota":            {true, 12, 1000, time.Second, 30 * ms, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &sender{o: Options{Batch: 4}, sink: resolvedSink{backlogBatch: c.backlogBatch}, queue: budget.NewQueue[*tracked]()}
+			s := &sender{o: Options{Batch: 4, BacklogBatch: c.backlogBatch}, queue: budget.NewQueue[*tracked]()}
 			read := func() { s.queue.Push(track([]*event.Event{{}, {}, {}, {}})) }
 			s.backlog.Store(c.backlog)
 			read()

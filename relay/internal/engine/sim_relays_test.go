@@ -47,7 +47,7 @@ func (w *world) open(slot, life int, drained bool) *session {
 		Cursor:       w.cursor, NewHeads: w.newHeads, Fault: s.fault,
 	})
 	o := engine.Options{
-		Name: s.name, Store: s, Claim: w.claim, OnDead: w.onDead, DeadLetterTopic: w.deadTopic,
+		Store: s, Claim: w.claim, OnDead: w.onDead, DeadLetterTopic: w.deadTopic,
 		Retry: event.Backoff{Initial: time.Second, Max: 8 * time.Second, MaxAttempts: w.attempts},
 		Batch: w.batch, BatchBytes: w.bytes, MaxBlockedKeys: w.maxBlocked, ClaimTimeout: 20 * time.Second,
 		DrainTimeout: w.drain, UntilDrained: drained, Hooks: hooks{w}, Logger: s.logger(),
@@ -84,7 +84,7 @@ func (s *session) produce(o *engine.Options) {
 	}
 	if w.group == nil {
 		s.sinks = []*watchedSink{watch(s, w.kafka.Sink(so))}
-		o.Sink = s.sinks[0]
+		o.Flows = []event.Sink{s.sinks[0]}
 		return
 	}
 	s.member = w.group.Member()

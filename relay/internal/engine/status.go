@@ -17,7 +17,7 @@ func (r *Relay) Status() event.Status {
 	s.PollInterval = r.poller.longestPause()
 	used := r.budget.Used()
 	s.InFlight, s.FlightBytes = used.Events, used.Bytes
-	s.BlockedKeys = r.gate.BlockedKeys() + r.poller.store.ahead().Keys
+	s.BlockedKeys = r.gate.BlockedKeys() + r.poller.store.HeldKeys().Summary().Keys
 	if s.Unmarked, s.UnmarkedDetail = r.owner.unmarked.describe(); s.Unmarked >= maxUnmarked {
 		s.DatabaseTrouble = fmt.Sprintf("reading is paused because %d rows cannot be marked", s.Unmarked)
 	}

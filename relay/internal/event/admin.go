@@ -37,13 +37,6 @@ const (
 	StateUnknown State = "UNKNOWN"
 )
 
-// UnknownCounter is an optional interface of an Admin.
-type UnknownCounter interface {
-	// CountUnknown counts rows in StateUnknown, up to 1,000. Without an index on the status, each call reads a
-	// limited part of a large table, and repeated calls cover all of it; the count is then not exact.
-	CountUnknown(ctx context.Context) (Count, error)
-}
-
 // Filter selects events. Zero fields do not filter. Filtering on a column that the table lacks is a
 // *SetupError of kind SetupUsage.
 type Filter struct {
@@ -81,6 +74,9 @@ type EventRow struct {
 type Admin interface {
 	// Counts counts with each count bounded by bound.
 	Counts(ctx context.Context, bound int) (Counts, error)
+	// CountUnknown counts rows in StateUnknown, up to 1,000. Without an index on the status, each call reads a
+	// limited part of a large table, and repeated calls cover all of it; the count is then not exact.
+	CountUnknown(ctx context.Context) (Count, error)
 	// List returns matching rows in ascending row order without payloads.
 	List(ctx context.Context, f Filter) ([]EventRow, error)
 	// Get returns one row by event id with its payload; found is false when there is none.

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+
+	"github.com/postrider/postrider/relay/internal/task/attempts"
 )
 
 // Lanes assigns lanes to a relay. A lane is a hash bucket of keys (see LaneOf) with one owner at a time, so only one
@@ -44,12 +46,24 @@ type LaneKeeper interface {
 	// Lose revokes lanes that another relay may already own. It does not wait for their events. These are no longer
 	// marked FAILED or DEAD, but those that were published are still marked SENT.
 	Lose(lanes []int32)
+
+	// Unmarked lists a lane's published events whose marks were rejected, to be passed on in TakenLane.Sent. version changes with
+	// the list. Calling saved lets the sink forget the transactions that published them.
+	Unmarked(lane int32) (rows []SentRow, version uint64, saved func())
+	// UnmarkedChanged signals that Unmarked has a new answer for some lane.
+	UnmarkedChanged() <-chan struct{}
+	// HasUnsettled reports whether events may be in Kafka that neither the table nor Unmarked shows as published.
+	HasUnsettled() bool
+	// Load tells whether more relays are needed. It counts the events that were marked, and the reads that left no backlog or failed.
+	Load() (marked, caughtUp uint64)
+	// Attempts tells whether this relay's work keeps failing.
+	Attempts() *attempts.Counter
 }
 
 // TakenLane is a lane and what its earlier owners left.
 type TakenLane struct {
 	Lane int32
-	// Low is the last owner's stored LaneStore.Low, or "" if the lane has had no owner.
+	// Low is the last owner's stored Store.Low, or "" if the lane has had no owner.
 	Low string
 	// Sent lists records that are committed in Kafka and may not be marked.
 	Sent []SentRow

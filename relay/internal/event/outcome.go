@@ -75,8 +75,20 @@ type Outcome struct {
 	LastError  string        // StateFailed, StateDead
 }
 
-// Sink brings records to Kafka.
+// Sink is one flow's way to Kafka.
 type Sink interface {
+	Writer
+	// Transactional reports whether each Write is a Kafka transaction. A crash then repeats no event, so more may be in flight.
+	Transactional() bool
+	// NextWriteBytes returns how many bytes the next Write should hold, so that a quota or a slow link does not make it time out.
+	// last is the size of the Write since the previous call, or 0 if there was none. Larger Writes are still accepted.
+	NextWriteBytes(last int64) int64
+	// ThrottledSince reports whether a quota has paused any of the relay's clients after a time.
+	ThrottledSince(at time.Time) bool
+}
+
+// Writer brings records to Kafka.
+type Writer interface {
 	// Write hands records over in order and calls report exactly once for each, from any goroutine,
 	// possibly after Write has returned. It returns when all are reported, or earlier once what is left
 	// has waited longer than the sink's timeout (an unavailable destination must not hold up

@@ -98,7 +98,7 @@ type Store interface {
 	// or policy silently defeats some marks, the others are written and the error tells the relay which.)
 	//
 	// A published event whose row is returned as lost but is still unsettled is not read again. The relay repeats its
-	// mark from the row's current state, with no Claim. This needs a LaneStore, in any claim mode.
+	// mark from the row's current state, with no Claim.
 	//
 	// With ClaimLanes, StateSent applies to rows that are NEW, SENDING, FAILED, or DEAD and not discarded, whatever they
 	// were read as: a record in Kafka overrides a failure marked by a relay that did not know yet
@@ -106,11 +106,7 @@ type Store interface {
 	Settle(ctx context.Context, outs []Outcome) (lost []RowID, err error)
 	// Close releases the ownership and the connections.
 	Close() error
-}
 
-// LaneStore is a Store that relays share by lanes.
-type LaneStore interface {
-	Store
 	// Own replaces the set of lanes that this relay owns (ClaimLanes). Rows of other lanes do not come. It is called
 	// for every change, before Doubts, and never during a Fetch. Unsettled rows that were returned before stay out as
 	// long as Fetch lists them as Busy. Reading begins at the lowest of the new lanes' Low and the previous Low. Keys
@@ -123,4 +119,23 @@ type LaneStore interface {
 	Low() string
 	// Unsettled returns those of rows that StateSent would apply to, with their event ids and states.
 	Unsettled(ctx context.Context, rows []RowID) ([]UnsettledRow, error)
+	// ReadRows visits those of the rows that exist.
+	ReadRows(ctx context.Context, ids []string, visit func(*EventRow) error) error
+	// AwaitStandby returns once a synchronous standby has everything that is visible now. It must precede forgetting an event
+	// whose mark was found rather than written, which a failover could undo.
+	AwaitStandby(ctx context.Context) error
+
+	// Redirects returns the topics that operators chose for rows, where those are not kept in the topic column.
+	Redirects(ctx context.Context, rows []RowID) (map[RowID]string, error)
+	// Rescan makes the following calls of Fetch start at the oldest pending row. It must not run during a Fetch.
+	Rescan(ctx context.Context) error
+	// SweepFound counts the events that polling has missed, and that a slow scan of the table has found.
+	SweepFound() int64
+	// Unclaimed lists the due rows that were set aside because they cannot be claimed. Later rows of their keys wait.
+	Unclaimed() []Unclaimed
+	HeldKeys() HeldKeys
+	// OpaqueRows reports whether row ids say nothing about order, even if they are numbers.
+	OpaqueRows() bool
+	// SingleWriter reports whether concurrent marks would only wait for each other.
+	SingleWriter() bool
 }

@@ -34,7 +34,7 @@ func LeftState(ctx context.Context, cfg *store.Target, queue store.Queue) (refus
 	return refusal, err
 }
 
-func leftState(ctx context.Context, counter event.UnknownCounter, table *sqlstore.Admin) (*event.SetupError, error) {
+func leftState(ctx context.Context, counter event.Admin, table *sqlstore.Admin) (*event.SetupError, error) {
 	if n, err := counter.CountUnknown(ctx); err != nil || n.Value == 0 {
 		return nil, err
 	}

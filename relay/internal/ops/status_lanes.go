@@ -103,7 +103,7 @@ func AddLaneLag(ctx context.Context, queue store.Queue, lanes []Lane, counts eve
 }
 
 // before returns the row just below the lowest watermark, or "" if a lane has none. Events of blocked keys can
-// lie below it (see event.LaneStore's Low).
+// lie below it (see event.Store's Low).
 func before(lanes []Lane) event.RowID {
 	lowest := int64(0)
 	for i := range lanes {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
@@ -48,7 +49,12 @@ func (restartedServer) Contradicts(context.Context, position.Origin) (bool, erro
 func (restartedServer) Shared(context.Context) (bool, error)                       { return false, nil }
 
 // unmarkedTable shows its last published event as unsent.
-type unmarkedTable struct{ lineage.Table }
+type unmarkedTable struct{ restartedServer }
+
+func (unmarkedTable) Identity(context.Context) (string, error)                  { return "t", nil }
+func (unmarkedTable) Continues(context.Context, position.Witness) (bool, error) { return false, nil }
+func (unmarkedTable) Row(context.Context, string) (*event.EventRow, error)      { return nil, nil }
+func (unmarkedTable) Waiting(context.Context) ([]event.EventRow, error)         { return nil, nil }
 
 func (unmarkedTable) Find(context.Context, position.Witness) (lineage.Finding, error) {
 	return lineage.Unmarked, nil
@@ -56,7 +62,7 @@ func (unmarkedTable) Find(context.Context, position.Witness) (lineage.Finding, e
 
 func guardAt(t *testing.T, seed, address string, noLanes bool) *Guard {
 	return New(newGuard(t, seed, "t").topic, lineage.NewSite("t", lineage.Options{NoLanes: noLanes,
-		Table: unmarkedTable{lineage.SiteOf("shop", "t", restartedServer{}).Table}, Addresses: lineage.NewAddresses(address, []string{address}, nil)}))
+		Table: unmarkedTable{}, Addresses: lineage.NewAddresses(address, []string{address}, nil)}))
 }
 
 // Relays may each reach the database under an address of their own, as through sidecar proxies.

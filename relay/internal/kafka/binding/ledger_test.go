@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { kafkatest.Main(m) }
 
 func newGuard(t *testing.T, seed, table string) *Guard {
 	t.Helper()
-	return New(control.New(connect(t, seed, conn.Options{}), control.Options{Outbox: "shop", Relay: "a", Table: table, Lanes: 1}), lineage.SiteOf("shop", table, nil))
+	return New(control.New(connect(t, seed, conn.Options{}), control.Options{Outbox: "shop", Relay: "a", Table: table, Lanes: 1}), lineage.NewSite(table, lineage.Options{Outbox: "shop"}))
 }
 
 func TestWithoutLanes_KeepsEveryRelaysAddressWithoutTheGroup(t *testing.T) {

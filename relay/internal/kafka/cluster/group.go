@@ -32,17 +32,14 @@ func (a *Access) Group(connection conn.Options, o GroupOptions) (*Group, error) 
 	if err != nil {
 		return nil, err
 	}
-	return NewGroup(c, o), nil
-}
-
-// NewGroup returns a Group that owns c.
-func NewGroup(c *conn.Conn, o GroupOptions) *Group {
 	topic := control.New(c, o.Topic)
 	guard := binding.New(topic, o.Site)
-	return &Group{lanes.New(topic, guard, o.Lanes), guard}
+	return &Group{lanes.New(topic, guard, o.Lanes), guard}, nil
 }
 
-// Lead is kafka.Group.Lead.
+// Lead waits until this relay owns the first lane, then calls lead with a context that ends when it no longer does.
+// It calls standby whenever the group has settled with another owner. flow must be the relay's only flow: concurrent
+// transactions would overwrite each other's offset for the lane. Lead serves after_send: leave.
 func (g *Group) Lead(ctx context.Context, flow *txn.Producer, standby func(), lead func(context.Context, cdc.Term) error) error {
 	flow.ShareKeys()
 	tenure, err := g.Ownership.AwaitTenure(ctx, progress.FirstLane, standby)

@@ -22,22 +22,15 @@ type Publisher struct {
 func (a *Access) Publisher(ctx context.Context, o conn.Options, group *GroupOptions, flows int) (_ *Publisher, err error) {
 	p := new(Publisher)
 	if group != nil {
-		if p.Group, err = a.Group(conn.Options{Logger: o.Logger}, *group); err != nil {
+		if p.Group, err = a.Group(conn.Options{Logger: o.Logger, Dial: o.Dial}, *group); err != nil {
 			return nil, fmt.Errorf("set up the lane consumer group: %w", err)
 		}
 	}
 	for number := range flows {
-		c, err := a.Connect(o)
+		f, err := a.Flow(o, p.Group, number)
 		if err != nil {
 			p.Discard(ctx)
 			return nil, fmt.Errorf("set up the Kafka client: %w", err)
-		}
-		f := &Flow{Conn: c, Topics: topics.NewCache(c)}
-		if group == nil || group.Topic.Flows == 0 {
-			f.Producer = idempotent.New(c, f.Topics)
-		} else {
-			f.Transactions = txn.New(c, f.Topics, p.Group.Topic(), p.Group.Ownership, number)
-			f.Producer = f.Transactions
 		}
 		p.Flows = append(p.Flows, f)
 	}
@@ -56,11 +49,11 @@ func (p *Publisher) Discard(ctx context.Context) {
 
 // Producer is a *txn.Producer or an *idempotent.Producer.
 type Producer interface {
-	event.Sink
+	event.Writer
 	Health() conn.Health
 }
 
-// Flow is a event.Sink with a connection of its own.
+// Flow is an event.Sink with a connection of its own.
 type Flow struct {
 	Producer
 	Conn   *conn.Conn
@@ -69,11 +62,27 @@ type Flow struct {
 	Transactions *txn.Producer
 }
 
-// NextWriteBytes is kafka.Sink.NextWriteBytes.
+// Flow makes no request. It uses transactions if the group, which may be nil, has flows. Those need different numbers.
+func (a *Access) Flow(o conn.Options, group *Group, number int) (*Flow, error) {
+	c, err := a.Connect(o)
+	if err != nil {
+		return nil, err
+	}
+	f := &Flow{Conn: c, Topics: topics.NewCache(c)}
+	if group == nil || group.Topic().Flows == 0 {
+		f.Producer = idempotent.New(c, f.Topics)
+	} else {
+		f.Transactions = txn.New(c, f.Topics, group.Topic(), group.Ownership, number)
+		f.Producer = f.Transactions
+	}
+	return f, nil
+}
+
+// NextWriteBytes implements event.Sink.
 func (f *Flow) NextWriteBytes(last int64) int64 { return f.Conn.Window.Next(last) }
 
-// ThrottledSince reports whether a quota has paused any of the relay's clients after a time.
+// ThrottledSince implements event.Sink.
 func (f *Flow) ThrottledSince(at time.Time) bool { return f.Conn.Network.ThrottledSince(at) }
 
-// Transactional is kafka.Transactions.Transactional.
+// Transactional implements event.Sink.
 func (f *Flow) Transactional() bool { return f.Transactions != nil }

@@ -20,19 +20,34 @@ import (
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
 )
 
-// Options are those of kafka.Options, which documents them. The zero value works.
+// Options are the settings that are not client properties. The zero value works.
 type Options struct {
-	ResponseTimeout   time.Duration // kafka.Options.Patience
+	// ResponseTimeout is how long Write waits for a partition that does not answer, and for topics to be
+	// looked up. Write takes at most five times as long, answers or not. A cluster that is measured to be slow
+	// gets up to request.timeout.ms more, and pauses imposed by a quota do not count. Defaults to 1 s.
+	ResponseTimeout time.Duration
+	// UnknownTopicGrace is the Grace of failures for topics that do not exist. Defaults to 1 minute;
+	// negative for none.
 	UnknownTopicGrace time.Duration
-	TopicTTL          time.Duration
-	CreateTopics      CreateTopics
-	Partitioner       partitioner.Name
-	Logger            *slog.Logger
-	Dial              func(ctx context.Context, network, address string) (net.Conn, error)
-	OnThrottle        func(pause time.Duration)
+	// TopicTTL is how long a topic's metadata is used before it is refreshed. Defaults to 30 s.
+	TopicTTL time.Duration
+	// CreateTopics lets the sink create topics that are missing. The zero value creates none.
+	CreateTopics CreateTopics
+	// Partitioner maps keys to partitions: "murmur2" as in the Java client, which is the default, "crc32" as in
+	// librdkafka, or "fnv1a" as in sarama.
+	Partitioner partitioner.Name
+	// Logger receives what the sink does on its own. Nil discards it.
+	Logger *slog.Logger
+	// Dial replaces the network, for tests. It is called with a
+	// context that bounds the attempt.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// OnThrottle, if set, is called with each pause that a broker imposes for a quota. It may be called
+	// concurrently and must not block.
+	OnThrottle func(pause time.Duration)
 }
 
-// CreateTopics says how missing topics are created. The zero value creates none.
+// CreateTopics says how missing topics are created. The zero value creates none. A field that is 0 beside one that is not
+// leaves the number to the broker.
 type CreateTopics struct {
 	Partitions        int32
 	ReplicationFactor int16

@@ -15,7 +15,9 @@ import (
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
-// Ping is kafka.Sink.Ping: it checks Reach, and that the client may have a producer id.
+// Ping reports whether the cluster can be reached and lets this client write: nil, or a *event.SetupError that names the
+// address, the reason and the remedy. Only SetupUnreachable is worth waiting for. It needs a response from a seed and
+// from a broker at its advertised address, and a producer id. It takes request.timeout.ms at most.
 func (c *Conn) Ping(ctx context.Context) error {
 	return c.repeatIfClosed(ctx, func(ctx, limited context.Context) *event.SetupError {
 		if setup := c.reach(ctx, limited); setup != nil {

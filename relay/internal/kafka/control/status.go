@@ -87,7 +87,9 @@ func (t *Topic) missing(ctx context.Context) error {
 	return &NoControlTopicError{Topic: t.Name, Relays: len(members)}
 }
 
-// Status is kafka.DescribeLanes.
+// Status asks the cluster who owns which lane of an outbox. Without a control topic the error is a
+// *NoControlTopicError, and without a response a *event.SetupError. Unless request.timeout.ms is set, it gives up
+// after 3 s without a response.
 func (t *Topic) Status(ctx context.Context) ([]LaneStatus, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -29,17 +29,20 @@ import (
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
-// Options are those of kafka.GroupOptions, which documents them.
+// Options describe an outbox's control topic, and this relay's use of it.
 type Options struct {
-	Outbox         string
-	Relay          string
-	Table          string
-	Lanes          int32
-	Flows          int // 0 for at-least-once delivery, which uses no transactions
-	Replication    int16
+	Outbox string // outbox.name: the group and the control topic are Outbox + ".postrider"
+	Relay  string
+	Table  string // It names database and table. Relays on another table are refused.
+	Lanes  int32  // They are the topic's partitions.
+	Flows  int    // 0 for at-least-once delivery, which uses no transactions
+	// Replication applies when the topic is created. 0 leaves it to the cluster.
+	Replication int16
+	// SessionTimeout defaults to 10 s. With group.protocol: consumer, the brokers' own setting takes its place.
 	SessionTimeout time.Duration
+	// TransactionsV1 selects the transaction protocol of Kafka 3 on any cluster, and accepts brokers on which exactly-once is untested.
 	TransactionsV1 bool
-	EventIDPrefix  string
+	EventIDPrefix  string // It is needed to recognize event ids that are only row ids.
 }
 
 // Pauses between attempts, which double from the first to the second.

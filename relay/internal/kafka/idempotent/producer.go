@@ -12,7 +12,11 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 )
 
-// Producer is the event.Sink behind kafka.Sink, which documents it.
+// Producer is an event.Writer that writes to a Kafka cluster with an idempotent producer and acks=all.
+//
+// A record is reported as acknowledged only when all in-sync replicas have it. While the cluster does
+// not answer, records stay with the sink, unreported, for as long as it takes; no partition takes new
+// records until its old ones are answered. Order and holding back go by topic and key.
 type Producer struct {
 	conn  *conn.Conn
 	cache *topics.Cache
@@ -31,7 +35,8 @@ func New(c *conn.Conn, cache *topics.Cache) *Producer {
 	return &Producer{conn: c, cache: cache, turn: make(chan struct{}, 1), closing: make(chan struct{}), inFlight: map[topics.Partition]*flight{}}
 }
 
-// Write is kafka.Sink.Write.
+// Write implements event.Writer. Writes take turns: a second one waits for the first to return. On a
+// closed sink it returns without reporting anything.
 func (p *Producer) Write(ctx context.Context, recs []event.Record, report func(i int, r event.Result)) {
 	select {
 	case <-p.closing:
@@ -56,7 +61,8 @@ func (p *Producer) Write(ctx context.Context, recs []event.Record, report func(i
 	w.wait(ctx)
 }
 
-// Close is kafka.Sink.Close.
+// Close implements event.Writer. It must not be called from a report. The error counts the records that were dropped. Their
+// outcome is unknown, because what the operating system had already accepted may still reach a broker.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	if p.drained != nil {
@@ -91,7 +97,7 @@ func (p *Producer) Close(ctx context.Context) error {
 	return nil
 }
 
-// Health is kafka.Sink.Health.
+// Health never blocks on the network.
 func (p *Producer) Health() conn.Health {
 	h := conn.Health{Trouble: p.conn.Trouble()}
 	p.mu.Lock()

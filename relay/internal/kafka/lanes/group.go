@@ -41,9 +41,11 @@ import (
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
-// Hooks tells the metrics what happens in the group. Package kafka exports it as GroupHooks.
+// Hooks reports what happens in the group, for metrics. Its methods are called one after the other and must not block.
 type Hooks interface {
+	// Rebalanced is called when the group has begun a rebalance.
 	Rebalanced()
+	// TookOver is called when this relay has come to own lanes, with the time since they were assigned.
 	TookOver(lanes int, took time.Duration)
 }
 
@@ -89,6 +91,7 @@ func New(topic *control.Topic, guard *binding.Guard, o Options) *Group {
 		access:    access{worked: cmp.Or(o.Worked, new(atomic.Bool))},
 		assigned:  make(chan struct{}, 1), fatal: make(chan error, 1),
 	}
+	g.unmarked.source = g.keeper
 	g.standby = &standby{Standbys: o.Standbys, group: g}
 	return g
 }
@@ -106,8 +109,6 @@ func (g *Group) Close() {
 func (g *Group) Run(ctx context.Context, k event.LaneKeeper) error {
 	defer g.Close()
 	g.keeper.LaneKeeper = k
-	g.unmarked.source, _ = k.(unmarkedSource)
-	g.standby.source, _ = k.(loadSource)
 	g.standby.manyOutboxes = share.From(ctx) != nil
 	for ctx.Err() == nil {
 		if err := g.prepare(ctx); err != nil || ctx.Err() != nil {

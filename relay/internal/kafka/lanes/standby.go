@@ -24,18 +24,10 @@ type Standbys struct {
 // repeatOffer spaces the rebalances of a failing relay whose lanes nobody takes. Each makes a running takeover start again.
 const repeatOffer = time.Minute
 
-// loadSource is a event.LaneKeeper that reports on its work.
-type loadSource interface {
-	Load() (marked, caughtUp uint64)
-	Attempts() *attempts.Counter
-	HasUnsettled() bool
-}
-
 // standby keeps this relay's offer current, and asks for a rebalance when that should move lanes.
 type standby struct {
 	Standbys
 	group        *Group
-	source       loadSource // It is nil if the engine has no counters.
 	manyOutboxes bool
 	takeovers    attempts.Counter
 	failing      atomic.Bool
@@ -68,7 +60,7 @@ func (s *standby) current() offer {
 // run follows the load, the database and the relay's failures until ctx ends.
 func (s *standby) run(ctx context.Context, rebalance func()) {
 	topic := s.group.topic
-	if s.MinActive == 0 || s.source == nil || topic.Conn.Config.ConsumerProtocol {
+	if s.MinActive == 0 || topic.Conn.Config.ConsumerProtocol {
 		return
 	}
 	defer s.wanted.Store(0)
@@ -80,7 +72,7 @@ func (s *standby) run(ctx context.Context, rebalance func()) {
 	work := attempts.Watch{Limit: cmp.Or(s.FailingAfter, 30*time.Second)}
 	for askAt := time.Now().Add(topic.SessionTimeout); task.Sleep(ctx, share.Interval(ctx, time.Second)); {
 		now := load{at: time.Now(), lanes: len(s.group.Ownership.inPhase(owned))}
-		now.marked, now.caughtUp = s.source.Load()
+		now.marked, now.caughtUp = s.group.keeper.Load()
 		scale.observe(now, census)
 		s.wanted.Store(int64(scale.wanted()))
 
@@ -120,9 +112,9 @@ func (s *standby) checkWork(work *attempts.Watch, now load, hasLanes bool) (bega
 		s.takeovers.Succeeded(attempts.Takeover)
 	}
 	// A lost database is offered for as long as it lasts. It must not count against the relay afterwards.
-	what := work.Observe(now.at, attempts.Sum(s.source.Attempts(), s.LogReader, &s.takeovers), hasLanes && !s.databaseDown())
+	what := work.Observe(now.at, attempts.Sum(s.group.keeper.Attempts(), s.LogReader, &s.takeovers), hasLanes && !s.databaseDown())
 	// Without transactions, the next owner would publish unsettled events again.
-	failing := what != "" && (s.failing.Load() || s.group.topic.Flows > 0 || !s.source.HasUnsettled())
+	failing := what != "" && (s.failing.Load() || s.group.topic.Flows > 0 || !s.group.keeper.HasUnsettled())
 	switch was := s.failing.Swap(failing); {
 	case failing && !was:
 		s.group.log.Warn("this relay keeps failing; offering its lanes to any other relay", "work", what)

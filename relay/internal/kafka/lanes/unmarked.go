@@ -15,12 +15,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
-// unmarkedSource is a event.LaneKeeper that reports the published rows which the table refuses to mark.
-type unmarkedSource interface {
-	Unmarked(lane int32) (rows []event.SentRow, version uint64, saved func())
-	UnmarkedChanged() <-chan struct{}
-}
-
 // unmarkedWriter gives each such row a progress record of its own, so that its transaction's record and slot can be reused.
 // The lane's offset stays at or below that record, and any later owner reads it.
 //
@@ -29,8 +23,8 @@ type unmarkedSource interface {
 type unmarkedWriter struct {
 	topic     *control.Topic
 	ownership *Ownership
-	source    unmarkedSource // nil if the engine reports no such rows
-	busy      chan struct{}  // holds a token while saved is in use
+	source    *keeper
+	busy      chan struct{} // holds a token while saved is in use
 	saved     map[int32]savedRows
 }
 
@@ -56,7 +50,7 @@ func newUnmarkedWriter(topic *control.Topic, o *Ownership) *unmarkedWriter {
 
 // run saves the rows as they change, until ctx ends.
 func (w *unmarkedWriter) run(ctx context.Context) {
-	for w.source != nil {
+	for {
 		select {
 		case <-w.source.UnmarkedChanged():
 		case <-time.After(share.Interval(ctx, 5*time.Second)):
@@ -76,9 +70,6 @@ func (w *unmarkedWriter) trySave(ctx context.Context, lanes []int32) {
 }
 
 func (w *unmarkedWriter) save(ctx context.Context, lanes []int32) error {
-	if w.source == nil {
-		return nil
-	}
 	select {
 	case w.busy <- struct{}{}:
 		defer func() { <-w.busy }()

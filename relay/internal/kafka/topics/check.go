@@ -31,7 +31,8 @@ func (f Finding) String() string {
 	return s
 }
 
-// Check is kafka.Sink.CheckTopics.
+// Check looks the topics up, creates missing ones if Options.CreateTopics says so, and returns their problems, sorted
+// by topic. A cluster that does not answer within request.timeout.ms is a finding about the first topic.
 func (c *Cache) Check(ctx context.Context, names []string) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, c.conn.Config.RequestTimeout)
 	defer cancel()

@@ -85,7 +85,7 @@ type Producer struct {
 	closed  bool
 }
 
-var _ event.Sink = (*Producer)(nil)
+var _ event.Writer = (*Producer)(nil)
 
 // New connects to nothing yet. The Producer closes c. The flows of one relay need different numbers.
 func New(c *conn.Conn, cache *topics.Cache, topic *control.Topic, lanes Lanes, flow int) *Producer {
@@ -106,7 +106,9 @@ func New(c *conn.Conn, cache *topics.Cache, topic *control.Topic, lanes Lanes, f
 // ShareKeys says that Write gets parked events. The log reader, which may be another relay, publishes their keys too.
 func (p *Producer) ShareKeys() { p.sharesKeys.Store(true) }
 
-// Write is kafka.Transactions.Write.
+// Write implements event.Writer. Writes take turns: a second one waits for the first to end. It also waits while too many of
+// the flow's transactions are not marked. Every record is reported when it returns, unless ctx has ended; the open
+// transaction is then finished and reported in the background. On a closed sink it returns without reporting anything.
 func (p *Producer) Write(ctx context.Context, recs []event.Record, report func(i int, r event.Result)) {
 	if p.sharesKeys.Load() {
 		p.cache.Expire()
@@ -148,7 +150,9 @@ func (p *Producer) setCurrent(w *write) {
 	p.current = w
 }
 
-// Close is kafka.Transactions.Close.
+// Close implements event.Writer. It must not be called from a report. The error counts the records that were dropped: either
+// they were not committed, or the lanes' next owner will read that they were. Ending the open transaction may take half
+// a second longer than ctx.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	if p.closed {

@@ -217,7 +217,7 @@ func openFlow(t testing.TB, seed string, topic *control.Topic, lanes Lanes, o co
 
 // useEverySlot commits a transaction in each slot, so that all have a client and an id. A slot stays busy until its
 // records are marked. If a partition is slow, a batch takes two transactions, so the slots can run out before the batches.
-func useEverySlot(t *testing.T, s event.Sink, records func(n int) []event.Record) {
+func useEverySlot(t *testing.T, s event.Writer, records func(n int) []event.Record) {
 	t.Helper()
 	var unmarked []event.Result
 	commits := 0

@@ -23,8 +23,8 @@ func TestSink_ConformanceWithTransactions(t *testing.T) {
 	t.Parallel()
 	kafkatest.EachBroker(t, func(t *testing.T, seed string) {
 		h := kafkatest.Harness(seed)
-		h.Open = func(t *testing.T, wait time.Duration) event.Sink {
-			return kafkatest.Marking{Sink: openTx(t, seed, newLanes(t, seed, 3), conn.Options{ResponseTimeout: wait})}
+		h.Open = func(t *testing.T, wait time.Duration) event.Writer {
+			return kafkatest.Marking{Writer: openTx(t, seed, newLanes(t, seed, 3), conn.Options{ResponseTimeout: wait})}
 		}
 		h.Read = func(t *testing.T, topic string) [][]relaytest.SinkRecord {
 			return kafkatest.ReadCommitted(t, seed, topic)

@@ -47,9 +47,6 @@ func (s sink) Write(ctx context.Context, records []event.Record, report func(int
 	})
 }
 
-// Unwrap lets the engine find the optional methods of the sink inside.
-func (s sink) Unwrap() event.Sink { return s.Sink }
-
 // Term returns a term that traces each Commit of records.
 func (t *Tracer) Term(inner cdc.Term) cdc.Term {
 	if t == nil {

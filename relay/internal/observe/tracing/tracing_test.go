@@ -123,7 +123,6 @@ func TestBatchLinksToItsSampledWriters(t *testing.T) {
 	spans := exported(t, func(tracer *Tracer) {
 		inner := &lateSink{}
 		traced := tracer.Sink(inner)
-		require.Same(t, inner, traced.(sink).Unwrap())
 		traced.Write(t.Context(), records, func(i int, _ event.Result) { records[i] = event.Record{} })
 		inner.report(0, event.Result{Receipt: event.Receipt{Partition: 3, Offset: 42}})
 		inner.report(1, event.Result{Failure: &event.Failure{Code: "MESSAGE_TOO_LARGE"}})

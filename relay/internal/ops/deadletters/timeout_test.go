@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/kafka"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 )
 
 func TestWriter_UsesConfiguredTransactionTimeout(t *testing.T) {
@@ -15,12 +15,7 @@ func TestWriter_UsesConfiguredTransactionTimeout(t *testing.T) {
 	at := inProcess(t)
 	for want, properties := range map[time.Duration]map[string]string{time.Minute: {}, 15 * time.Second: {"transaction.timeout.ms": "15000"}} {
 		properties["bootstrap.servers"] = string(at)
-		cfg, problems, _ := kafka.Parse(properties)
-		require.Empty(t, problems)
-		cluster, err := kafka.NewCluster(cfg, kafka.Options{})
-		require.NoError(t, err)
-		t.Cleanup(cluster.Close)
-		topic, err := New(cluster, "points.dead")
+		topic, err := New(clustertest.Access(t, properties), "points.dead")
 		require.NoError(t, err)
 		t.Cleanup(topic.Close)
 		w, err := topic.begin(t.Context())

@@ -124,7 +124,7 @@ func (d *doctor) kafka(ctx context.Context) error {
 		return nil
 	}
 	d.Config = store.WithLanes(ctx, d.Config)
-	site, joins := lineage.SiteOf(d.Config.Outbox.Name, "", nil), d.Config.Relay.Claim == event.ClaimLanes
+	site, joins := lineage.NewSite("", lineage.Options{Outbox: d.Config.Outbox.Name}), d.Config.Relay.Claim == event.ClaimLanes
 	if d.store != nil {
 		if opened, err := store.NewSite(ctx, d.Config, d.store, nil); d.Record("table.open", err) {
 			site = opened

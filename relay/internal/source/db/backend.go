@@ -2,7 +2,11 @@
 // differs between databases. Shared code asks for a fragment or a trait, never for the database's name.
 package db
 
-import "context"
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/internal/source/db/position"
+)
 
 // Backend is a database package's connections, locks and error handling for one table.
 type Backend interface {
@@ -29,6 +33,10 @@ type Backend interface {
 	Acquire(ctx context.Context, standby func(holder string)) (lost <-chan struct{}, err error)
 	// Identity names the table, the same from every address and after a failover. It is stored in Kafka: see package position.
 	Identity(ctx context.Context) (string, error)
+	// Server tells database servers apart where Identity cannot.
+	Server() position.Server
+	// AwaitStandby is that of event.Store.
+	AwaitStandby(ctx context.Context) error
 	// LockRetention takes the lock that lets one process prune the table. It returns nil if another holds it.
 	LockRetention(ctx context.Context) (*Lock, error)
 	TableBytes(ctx context.Context) (int64, error)
@@ -37,7 +45,7 @@ type Backend interface {
 
 // RowSecurity is implemented by a Backend whose database has row security.
 type RowSecurity interface {
-	// PolicyFailed reports whether an error may come from evaluating a policy, which CheckPolicies explains.
+	// PolicyFailed reports whether an error may come from evaluating a policy, which CheckUnsent explains.
 	PolicyFailed(err error) bool
 	// CheckUnsent checks that the policies show the unsent rows. It must precede Backend.Ready.
 	CheckUnsent(ctx context.Context, idColumn string, unsent Unsent) (warnings []string, err error)

@@ -67,6 +67,5 @@ func (s *tableDriver) Ready(context.Context, bool) error {
 
 func (*tableDriver) Literal(text string) string { return quote(text) }
 
-func (*tableDriver) CheckPolicies(context.Context, string, string) ([]string, error) {
-	return nil, nil
-}
+// AwaitStandby implements db.Backend. It waits for nothing.
+func (*tableDriver) AwaitStandby(context.Context) error { return nil }

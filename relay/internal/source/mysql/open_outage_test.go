@@ -32,7 +32,7 @@ func TestOpen_LostConnectionIsNotReportedAsAMissingGrant(t *testing.T) {
 			d, err := TableAccess(ctx, o)
 			return lostAfterDenial{d}, err
 		}
-		_, err := table.OpenPlain(t.Context(), connect, event.StoreOptions{URL: dsn, Table: ownTable()})
+		_, err := table.Open(t.Context(), connect, event.StoreOptions{URL: dsn, Table: ownTable()})
 		require.ErrorIs(t, err, driver.ErrInvalidConn)
 		require.NotContains(t, err.Error(), "GRANT")
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
 
-// Server returns the value for kafka.GroupOptions.Server.
+// Server implements db.Backend.
 func (s *tableDriver) Server() position.Server { return originServer{s} }
 
 type originServer struct{ s *tableDriver }

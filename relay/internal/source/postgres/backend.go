@@ -150,7 +150,3 @@ func (s *tableDriver) PolicyFailed(err error) bool {
 	const unknownParameter, recursivePolicy = "42704", "42P17"
 	return pg.Code == unknownParameter || pg.Code == recursivePolicy || pg.Code[:2] == "22" || pg.Code[:2] == "P0"
 }
-
-func (s *tableDriver) CheckPolicies(ctx context.Context, idColumn, pending string) ([]string, error) {
-	return s.CheckUnsent(ctx, idColumn, backend.Unsent{Condition: pending})
-}

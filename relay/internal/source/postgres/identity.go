@@ -50,7 +50,7 @@ func functionWarnings(ctx context.Context, conn *pgx.Conn) (warnings []string, e
 	return warnings, nil
 }
 
-// Server returns the value for kafka.GroupOptions.Server.
+// Server implements db.Backend.
 func (s *tableDriver) Server() position.Server { return originServer{s} }
 
 type originServer struct{ s *tableDriver }

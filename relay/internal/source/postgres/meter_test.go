@@ -25,7 +25,7 @@ func (s *space) openMetered(change ...func(*event.StoreOptions)) meteredStore {
 	s.Helper()
 	meter := &pageMeter{t: s.TB, schema: s.schema}
 	var driver *tableDriver
-	st, err := table.OpenPlain(s.Context(), func(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
+	st, err := table.Open(s.Context(), func(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 		d, err := TableAccess(ctx, o)
 		if driver, _ = d.(*tableDriver); driver != nil {
 			driver.config.Tracer = meter

@@ -61,6 +61,5 @@ func (*tableDriver) Ready(context.Context, bool) error { return nil }
 
 func (*tableDriver) Literal(text string) string { return backend.For(outbox.SQLite).Literal(text) }
 
-func (*tableDriver) CheckPolicies(context.Context, string, string) ([]string, error) {
-	return nil, nil
-}
+// AwaitStandby implements db.Backend. A file has no standby.
+func (*tableDriver) AwaitStandby(context.Context) error { return nil }

@@ -9,16 +9,16 @@ import (
 
 // testStore also gives access to the driver. That is embedded one level deeper, so that the store's methods win.
 type testStore struct {
-	*store
+	*table.Store
 	behind
 }
 
 type behind struct{ *tableDriver }
 
-// openWithDriver is Open.
+// openWithDriver opens a table as a relay does.
 func openWithDriver(ctx context.Context, o event.StoreOptions) (*testStore, error) {
 	var driver *tableDriver
-	s, err := table.OpenPlain(ctx, func(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
+	s, err := table.Open(ctx, func(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 		d, err := TableAccess(ctx, o)
 		driver, _ = d.(*tableDriver)
 		return d, err

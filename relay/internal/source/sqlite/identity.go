@@ -18,7 +18,7 @@ func (s *tableDriver) Identity(context.Context) (string, error) {
 	return fmt.Sprintf("SQLite %s, table %s", path, s.table.Load().table), nil
 }
 
-// Server returns the value for kafka.GroupOptions.Server.
+// Server implements db.Backend.
 func (s *tableDriver) Server() position.Server { return originServer{s} }
 
 type originServer struct{ s *tableDriver }

@@ -13,7 +13,7 @@ import (
 func TestSettle_AConstraintThatFailsAtCommitRejectsOnlyThatMark(t *testing.T) {
 	t.Parallel()
 	for name, openStore := range map[string]func(context.Context, table.Connect, event.StoreOptions) (*table.Store, error){
-		"plain": table.OpenPlain, "mapped": table.OpenMapped,
+		"plain": table.Open, "mapped": table.OpenMapped,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

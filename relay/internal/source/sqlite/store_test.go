@@ -190,8 +190,6 @@ func TestOpen_faults(t *testing.T) {
 			"supports only UTC"},
 		{"word that the CHECK refuses", "sqlite:" + path, func(t *event.Table) { t.States.Dead = "GIVEN UP" },
 			event.SetupUsage, `does not allow "GIVEN UP"`},
-		{"no status", "sqlite:" + path, func(t *event.Table) { t.Columns.Status = "" }, event.SetupUsage,
-			"no status column"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -37,7 +37,7 @@ func TestCase_C13_reused_ids(t *testing.T) {
 			"no unique event id", ""},
 		{"autoincrement", "CREATE TABLE o (id INTEGER PRIMARY KEY AUTOINCREMENT" + rest, "", ""},
 		{"uuid as key", "CREATE TABLE o (id TEXT PRIMARY KEY" + rest, "", `identifying events by "id"`},
-		{"without rowid", "CREATE TABLE o (id TEXT PRIMARY KEY" + rest + " WITHOUT ROWID", "WITHOUT ROWID", ""},
+		{"without rowid", "CREATE TABLE o (id TEXT PRIMARY KEY" + rest + " WITHOUT ROWID", "no column that gives the order", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

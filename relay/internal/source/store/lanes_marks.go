@@ -5,20 +5,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// byRowID spares each batch of a topic search the scan of all FAILED rows.
-type byRowID struct{ Queue }
-
-func (q byRowID) ReadRows(ctx context.Context, ids []string, visit func(*event.EventRow) error) error {
-	return q.SQL().ReadRows(ctx, ids, visit)
-}
-
 // markSent marks those of the sent events that the table does not show as sent, and counts them.
 func markSent(ctx context.Context, store Queue, sent []event.SentRow) (int, error) {
-	marks, err := engine.MissingMarks(ctx, byRowID{store}, sent)
+	marks, _, err := event.MissingMarks(ctx, store, sent)
 	if err != nil {
 		return 0, err
 	}
@@ -36,7 +28,7 @@ func mark(ctx context.Context, store Queue, marks []event.Outcome, sent []event.
 			return refused
 		}
 	}
-	left, err := engine.MissingMarks(ctx, byRowID{store}, sent)
+	left, _, err := event.MissingMarks(ctx, store, sent)
 	if err != nil || len(left) == 0 {
 		return err
 	}
@@ -57,7 +49,7 @@ func markInto(q Queue, count *int) func(context.Context, []event.SentRow) error 
 func countInto(q Queue, count *int) func(context.Context, []event.SentRow) error {
 	rows := map[event.RowID]bool{}
 	return func(ctx context.Context, sent []event.SentRow) error {
-		marks, err := engine.MissingMarks(ctx, byRowID{q}, sent)
+		marks, _, err := event.MissingMarks(ctx, q, sent)
 		for i := range marks {
 			rows[marks[i].Row] = true
 		}

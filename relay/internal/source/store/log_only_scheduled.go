@@ -18,8 +18,8 @@ const readerSilence = 90 * time.Second
 
 // parkedQueue is the parked table as its relay reads it.
 type parkedQueue struct {
-	*table.Store // The engine needs all its optional methods.
-	outbox       *logOnly
+	*table.Store
+	outbox *logOnly
 
 	read  time.Time // scheduled events may be sent up to this time
 	stamp int64     // of the last bookmark that Fetch has seen

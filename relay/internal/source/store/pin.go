@@ -29,7 +29,7 @@ type Pin struct {
 func NewPin(ctx context.Context, cfg *Target, q Queue) (p *Pin, err error) {
 	p = &Pin{path: dburl.SQLiteFile(cfg.StoreURL())}
 	p.file, _ = os.Stat(p.path)
-	if p.origin, err = position.ServerOf(q).Origin(ctx); err == nil {
+	if p.origin, err = q.Server().Origin(ctx); err == nil {
 		p.identity, err = q.Identity(ctx)
 	}
 	return p, err

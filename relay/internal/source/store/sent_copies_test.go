@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/sqlite"
+	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -20,7 +21,7 @@ func TestSentCopies_GiveUpOnlyOnALargeTable(t *testing.T) {
 	defer db.Close()
 	_, err = db.Exec(schema.Print(outbox.SQLite))
 	require.NoError(t, err)
-	parked, err := sqlite.Open(t.Context(), event.StoreOptions{URL: "sqlite:" + path, Name: "test", Table: event.Table{Name: "outbox_events",
+	parked, err := table.Open(t.Context(), sqlite.TableAccess, event.StoreOptions{URL: "sqlite:" + path, Name: "test", Table: event.Table{Name: "outbox_events",
 		Columns: event.Columns{ID: "id", EventID: "event_id", Payload: "payload", Topic: "topic", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at"},
 		States:  event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}}})
 	require.NoError(t, err)

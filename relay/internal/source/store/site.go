@@ -11,7 +11,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
-	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/text/hostpattern"
 )
@@ -22,7 +21,7 @@ func NewSite(ctx context.Context, cfg *Target, q Queue, search func(context.Cont
 	if err != nil {
 		return nil, err
 	}
-	polled, columns := markedTable{position.ServerOf(q), q}, q.SQL().Columns
+	polled, columns := markedTable{q.Server(), q}, q.SQL().Columns
 	o := lineage.Options{
 		Table: polled, Outbox: cfg.Outbox.Name, EventIDPrefix: cfg.Outbox.EventIDPrefix, Addresses: addressesOf(cfg),
 		NoLanes: cfg.Relay.Claim != event.ClaimLanes, LogOnly: cfg.LogOnly(), KeepsSent: q.SQL().KeepsSent(),

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgwal"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -35,7 +36,6 @@ const (
 // with the same filter.
 type Outbox interface {
 	event.Admin
-	event.UnknownCounter
 	// Can returns nil, or why the outbox cannot support an operation and what would change that.
 	Can(ctx context.Context, op Operation) error
 	// Browse returns a page of events, newest first, for a bounded amount of work.
@@ -66,18 +66,17 @@ type Outbox interface {
 	Close() error
 }
 
-// Queue is a table whose rows carry their state. The engine finds its optional methods by type assertion, so a wrapper
-// must embed the store itself, not this interface.
+// Queue is a table whose rows carry their state.
 type Queue interface {
-	event.LaneStore
+	event.Store
 	event.Admin
-	event.UnknownCounter
 	retention.Table
 	Notices() []string
 	Warnings() []string
 	Diagnoses() diagnosis.List
 	Refusals(ctx context.Context) ([]preflight.Refusal, error)
 	Identity(ctx context.Context) (string, error)
+	Server() position.Server
 	DiagnoseTimeZone(ctx context.Context, previous string) (found *diagnosis.Diagnosis, marker string, err error)
 }
 

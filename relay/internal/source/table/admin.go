@@ -19,7 +19,7 @@ func (s *Store) Counts(ctx context.Context, bound int) (event.Counts, error) {
 	return s.SQL().Counts(ctx, bound)
 }
 
-// CountUnknown implements event.UnknownCounter.
+// CountUnknown implements event.Admin.
 func (s *Store) CountUnknown(ctx context.Context) (event.Count, error) {
 	return s.layout.countUnknown(ctx)
 }
@@ -42,6 +42,11 @@ func (s *Store) Retry(ctx context.Context, f event.Filter, dryRun bool) (done, s
 // Discard implements event.Admin.
 func (s *Store) Discard(ctx context.Context, f event.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
 	return s.SQL().Discard(ctx, f, reason, dryRun)
+}
+
+// ReadRows implements event.Store.
+func (s *Store) ReadRows(ctx context.Context, ids []string, visit func(*event.EventRow) error) error {
+	return s.SQL().ReadRows(ctx, ids, visit)
 }
 
 // KeepsDiscarded implements event.Admin.

@@ -21,7 +21,7 @@ const statusDDL = `CREATE TABLE box (id {serial}, event_id VARCHAR(64), k VARCHA
 	tries INT NOT NULL DEFAULT 0, next_at {time}, error VARCHAR(200))`
 
 func (d *database) openPlain(table event.Table) *Store {
-	s, err := OpenPlain(d.t.Context(), Drivers.Connect, d.options(table))
+	s, err := Open(d.t.Context(), Drivers.Connect, d.options(table))
 	require.NoError(d.t, err)
 	d.t.Cleanup(func() { _ = s.Close() })
 	return s
@@ -201,22 +201,13 @@ func TestSettle_RetryCountStopsAtItsColumnsLimit(t *testing.T) {
 	})
 }
 
-func TestOpenPlain_NeedsNoSentStatusIfSentRowsAreDeleted(t *testing.T) {
-	eachServer(t, []string{"sqlite"}, func(t *testing.T, d *database) {
-		d.exec(statusDDL, "INSERT INTO box (event_id, payload, status) VALUES ('a', '{}', 'NEW')")
-		s := d.openPlain(event.Table{Columns: statusColumns, AfterSend: "delete", States: event.States{New: "NEW", Failed: "FAILED", Dead: "DEAD"}})
-		require.Equal(t, []string{"a"}, drain(t, s))
-		require.Zero(t, d.count("box"))
-	})
-}
-
 // Without updated_at, a claim is stamped in next_retry_at.
 func TestRelease_LeavesNoTimeThatLooksLikeASchedule(t *testing.T) {
 	eachServer(t, servers, func(t *testing.T, d *database) {
 		d.exec(statusDDL, "ALTER TABLE box ADD created {time}", "INSERT INTO box (event_id, k, payload, status, created) VALUES ('e1', 'k', '{}', 'NEW', "+past+")")
 		o := d.options(event.Table{Columns: statusColumns, States: distinctStates})
 		o.Claim, o.Table.Columns.CreatedAt = event.ClaimRows, "created"
-		s, err := OpenPlain(t.Context(), Drivers.Connect, o)
+		s, err := Open(t.Context(), Drivers.Connect, o)
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = s.Close() })
 		e := fetch(t, s, event.Fetch{Limit: 1}).Events[0]

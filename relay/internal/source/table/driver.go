@@ -30,10 +30,6 @@ type Driver interface {
 	SQL() *sqlstore.Admin
 	// Plan is called at most once, after the shared checks have passed. It checks what only this database needs.
 	Plan(context.Context, *Layout) (Plan, error)
-
-	// The store calls neither of these. They are released API, because each database's TableAccess returns a Driver.
-	Literal(text string) string
-	CheckPolicies(ctx context.Context, idColumn, pending string) (warnings []string, err error)
 }
 
 // Layout describes a plain table to its driver. An integer gives the order of its rows, each field has a column, and a
@@ -72,7 +68,7 @@ type Plan struct {
 	SweepFound func() int64
 }
 
-// Scanner finds the events that are due. Its methods are those of event.LaneStore. Fetch is called only while the relay
+// Scanner finds the events that are due. Its methods are those of event.Store. Fetch is called only while the relay
 // has a lane, and with a limit of at least 1. Rescan makes the next Fetch start at the oldest pending row.
 //
 // Fetch sets NotBefore for every unclaimed event that meets state.Conditions.Delayed. The store clears it unless the event is scheduled.

@@ -47,7 +47,7 @@ func (l *Lanes) owns(id event.RowID, key *string) bool {
 	return slices.Contains(*l.own.Load(), event.LaneOf(*key, l.count))
 }
 
-// Own implements event.LaneStore.
+// Own implements event.Store.
 func (s *Store) Own(ctx context.Context, lanes []event.OwnLane) error {
 	numbers, err := s.options.OwnedLanes(lanes)
 	if err == nil {
@@ -60,5 +60,5 @@ func (s *Store) Own(ctx context.Context, lanes []event.OwnLane) error {
 	return err
 }
 
-// Low implements event.LaneStore.
+// Low implements event.Store.
 func (s *Store) Low() string { return s.plan.Scanner.Low() }

@@ -44,7 +44,7 @@ func (s *Store) StillBlocking(ctx context.Context, ids []event.RowID) ([]event.R
 	}), nil
 }
 
-// Unsettled implements event.LaneStore.
+// Unsettled implements event.Store.
 func (s *Store) Unsettled(ctx context.Context, ids []event.RowID) (unsettled []event.UnsettledRow, err error) {
 	rows, err := s.layout.find(ctx, ids, true)
 	if err != nil {

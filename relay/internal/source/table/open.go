@@ -17,7 +17,13 @@ import (
 // layout needs one. A problem that an operator must solve is a *event.SetupError.
 func Open(ctx context.Context, connect Connect, o event.StoreOptions) (*Store, error) {
 	if o.Table.Own && !mapping.Extended(o.Table) {
-		return OpenPlain(ctx, connect, o)
+		return open(ctx, connect, o, func(s *Store) (bool, error) {
+			if reason := s.whyNotPlain(); reason != "" {
+				return false, s.usage(reason, "use ALTER TABLE to restore the definition that postrider schema print shows\n"+
+					"or keep it, and set outbox.order_by: "+s.m.Columns.ID+", which reads the table as a mapped one")
+			}
+			return false, nil
+		})
 	}
 	s, err := open(ctx, connect, o, func(s *Store) (bool, error) { return s.chooseLayout(ctx, false) })
 	adviseCompanion(err, o)
@@ -37,19 +43,6 @@ func OpenParked(ctx context.Context, connect Connect, o event.StoreOptions, park
 // OpenMapped is Open with the mapped layout for any table.
 func OpenMapped(ctx context.Context, connect Connect, o event.StoreOptions) (*Store, error) {
 	return open(ctx, connect, o, func(s *Store) (bool, error) { return s.chooseLayout(ctx, true) })
-}
-
-// OpenPlain is Open for the public Open of a database package, which neither creates nor reads a companion table.
-func OpenPlain(ctx context.Context, connect Connect, o event.StoreOptions) (*Store, error) {
-	if t := &o.Table; t.AfterSend == "delete" { // The value is never written, so programs may leave it out.
-		t.States.Sent = cmp.Or(t.States.Sent, string(event.StateSent))
-	}
-	return open(ctx, connect, o, func(s *Store) (bool, error) {
-		if reason := s.whyNotPlain(); reason != "" {
-			return false, s.usage(reason, "open the table with app.OpenStore, which supports this")
-		}
-		return false, nil
-	})
 }
 
 // Describe reads the table's definition, and checks nothing else.

@@ -118,7 +118,7 @@ func TestAcquire_BothLayoutsShareTheLocks(t *testing.T) {
 		o := d.options(event.Table{AfterSend: "delete", Columns: event.Columns{ID: "id", EventID: "id", Payload: "body"}})
 		o.Table.States = event.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"}
 		o.Claim, o.Lanes = event.ClaimLanes, 4
-		other, err := OpenPlain(t.Context(), Drivers.Connect, o)
+		other, err := Open(t.Context(), Drivers.Connect, o)
 		require.NoError(t, err)
 		defer func() { _ = other.Close() }()
 		_, err = other.Acquire(t.Context(), nil)

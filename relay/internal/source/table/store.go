@@ -21,9 +21,9 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
-var _ event.LaneStore = (*Store)(nil)
+var _ event.Store = (*Store)(nil)
 
-// Store is an outbox table. Each database's public Store embeds it, so its exported methods are permanent.
+// Store is an outbox table.
 type Store struct {
 	dialect
 	db      Driver
@@ -135,8 +135,8 @@ func (s *Store) Acquire(ctx context.Context, standby func(holder string)) (<-cha
 // Identity names the database and table.
 func (s *Store) Identity(ctx context.Context) (string, error) { return s.db.Identity(ctx) }
 
-// Server returns the value for kafka.GroupOptions.Server.
-func (s *Store) Server() position.Server { return position.ServerOf(s.db) }
+// Server tells database servers apart where Identity cannot.
+func (s *Store) Server() position.Server { return s.db.Server() }
 
 // SingleWriter reports whether concurrent marks would only wait for each other.
 func (s *Store) SingleWriter() bool { return s.sql.Traits().Embedded }
@@ -177,10 +177,5 @@ func integer(value []byte) int64 {
 	return n
 }
 
-// AwaitStandby returns once a synchronous standby has every mark that is visible.
-func (s *Store) AwaitStandby(ctx context.Context) error {
-	if replicated, ok := s.db.(interface{ AwaitStandby(context.Context) error }); ok {
-		return replicated.AwaitStandby(ctx)
-	}
-	return nil
-}
+// AwaitStandby implements event.Store.
+func (s *Store) AwaitStandby(ctx context.Context) error { return s.db.AwaitStandby(ctx) }

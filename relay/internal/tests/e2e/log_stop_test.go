@@ -6,9 +6,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/kafka"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
 // Bookmarks are ten seconds apart while events flow. So the last one is written at shutdown, and its checkpoint reaches
@@ -31,8 +32,7 @@ func TestLogRelay_SavesItsPositionBeforeItsFlowCloses(t *testing.T) {
 		defer parked.Close()
 		bookmark, err := logrelay.ReadBookmark(t.Context(), parked)
 		require.NoError(t, err)
-		brokers, _, _ := kafka.Parse(map[string]string{"bootstrap.servers": r.brokers})
-		raw, err := kafka.ReadCheckpoint(t.Context(), brokers, kafka.Options{}, r.name)
+		raw, err := clustertest.Topic(t, clustertest.Access(t, kafkatest.Properties(r.brokers)), r.name).ReadCheckpoint(t.Context())
 		require.NoError(t, err)
 		checkpoint, err := logrelay.ParseCheckpoint(raw)
 		require.NoError(t, err)

@@ -5,8 +5,10 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/task/attempts"
 )
 
 // Keeper stands in for the engine. It records its lanes, and fails the test if calls overlap. Lock it to use its fields.
@@ -148,3 +150,18 @@ func (o *Owners) Owner(lane int32) string {
 
 // NewOwners has no lanes.
 func NewOwners() *Owners { return &Owners{owner: map[int32]string{}} }
+
+// Unmarked implements event.LaneKeeper, like the following methods, for a relay without events.
+func (*Keeper) Unmarked(int32) ([]event.SentRow, uint64, func()) { return nil, 0, func() {} }
+
+// UnmarkedChanged never signals.
+func (*Keeper) UnmarkedChanged() <-chan struct{} { return nil }
+
+// HasUnsettled is always false.
+func (*Keeper) HasUnsettled() bool { return false }
+
+// Load shows no backlog.
+func (*Keeper) Load() (marked, caughtUp uint64) { return 0, uint64(time.Now().UnixNano()) }
+
+// Attempts shows no failure.
+func (*Keeper) Attempts() *attempts.Counter { return new(attempts.Counter) }

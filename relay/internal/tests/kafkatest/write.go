@@ -16,7 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
-// Write collects the reports of one call of event.Sink.Write.
+// Write collects the reports of one call of event.Writer.Write.
 type Write struct {
 	mu      sync.Mutex
 	results map[int]event.Result
@@ -25,7 +25,7 @@ type Write struct {
 }
 
 // Begin calls Write, and returns when that does.
-func Begin(ctx context.Context, s event.Sink, recs ...event.Record) *Write {
+func Begin(ctx context.Context, s event.Writer, recs ...event.Record) *Write {
 	p := &Write{results: map[int]event.Result{}, changed: make(chan struct{}, 1)}
 	s.Write(ctx, recs, func(i int, r event.Result) {
 		p.mu.Lock()
@@ -72,7 +72,7 @@ func (p *Write) Await(t require.TestingT, n int) {
 }
 
 // Send writes records and waits for all their reports.
-func Send(t testing.TB, s event.Sink, recs ...event.Record) []event.Result {
+func Send(t testing.TB, s event.Writer, recs ...event.Record) []event.Result {
 	t.Helper()
 	w := Begin(context.Background(), s, recs...)
 	w.Await(t, len(recs))
@@ -84,7 +84,7 @@ func Send(t testing.TB, s event.Sink, recs ...event.Record) []event.Result {
 }
 
 // SendNow is Send for a sink that must report every record before Write returns.
-func SendNow(t testing.TB, s event.Sink, recs ...event.Record) []event.Result {
+func SendNow(t testing.TB, s event.Writer, recs ...event.Record) []event.Result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*HangLimit)
 	defer cancel()
@@ -99,13 +99,13 @@ func SendNow(t testing.TB, s event.Sink, recs ...event.Record) []event.Result {
 }
 
 // Deliver resends records while they are reported as unavailable, and marks each once it is sent, as the engine does.
-func Deliver(t *testing.T, s event.Sink, recs ...event.Record) {
+func Deliver(t *testing.T, s event.Writer, recs ...event.Record) {
 	t.Helper()
 	SendUntilAcked(t, s, recs, Mark)
 }
 
 // SendUntilAcked is Deliver, but leaves the marks to onSent. It calls that for each write that has sent any records.
-func SendUntilAcked(t *testing.T, s event.Sink, recs []event.Record, onSent func([]event.Result)) {
+func SendUntilAcked(t *testing.T, s event.Writer, recs []event.Record, onSent func([]event.Result)) {
 	t.Helper()
 	deadline := time.Now().Add(HangLimit)
 	for len(recs) > 0 {
@@ -163,14 +163,14 @@ func Row(topic, key, value string, lane int32) event.Record {
 var LongRowID = event.RowID(strings.Repeat("r", 2*1024))
 
 // Marking gives each record a row in one of three lanes, and marks it as soon as it is reported.
-type Marking struct{ event.Sink }
+type Marking struct{ event.Writer }
 
-// Write implements event.Sink.
+// Write implements event.Writer.
 func (m Marking) Write(ctx context.Context, recs []event.Record, report func(int, event.Result)) {
 	for i := range recs {
 		recs[i].Row, recs[i].Lane = event.RowID(strconv.Itoa(i)), int32(i%3)
 	}
-	m.Sink.Write(ctx, recs, func(i int, r event.Result) {
+	m.Writer.Write(ctx, recs, func(i int, r event.Result) {
 		marked := r.Marked
 		r.Marked = nil
 		report(i, r)
@@ -181,7 +181,7 @@ func (m Marking) Write(ctx context.Context, recs []event.Record, report func(int
 }
 
 // CloseLater closes a sink with the test, without waiting long for records in flight.
-func CloseLater(t testing.TB, s event.Sink) {
+func CloseLater(t testing.TB, s event.Writer) {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 		defer cancel()

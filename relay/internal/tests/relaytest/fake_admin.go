@@ -166,3 +166,24 @@ func (s *FakeStore) scheduled(r *fakeRow) bool {
 func (s *FakeStore) selectsScheduled(r *fakeRow, f event.Filter) bool {
 	return s.scheduled(r) && (len(f.EventIDs) > 0 || slices.Contains(f.States, event.StateScheduled))
 }
+
+// CountUnknown implements event.Admin. The fake's rows always have a known state.
+func (*FakeStore) CountUnknown(context.Context) (event.Count, error) {
+	return event.Count{Exact: true}, nil
+}
+
+// ReadRows implements event.Store.
+func (s *FakeStore) ReadRows(ctx context.Context, ids []string, visit func(*event.EventRow) error) error {
+	if _, err := s.enter(ctx, "List"); err != nil {
+		return err
+	}
+	defer s.db.mu.Unlock()
+	for _, id := range ids {
+		if r := s.db.row(event.RowID(id)); r != nil {
+			if err := visit(new(s.eventRow(r))); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

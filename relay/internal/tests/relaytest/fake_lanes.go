@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// Own implements event.LaneStore. It panics when a Fetch is under way, which no relay may do.
+// Own implements event.Store. It panics when a Fetch is under way, which no relay may do.
 func (s *FakeStore) Own(ctx context.Context, lanes []event.OwnLane) error {
 	if s.fetching.Load() {
 		panic("Own was called while a Fetch was under way")
@@ -62,7 +62,7 @@ func (s *FakeStore) beginAt(from int64, waits []int64) {
 	s.cursor.at = max(from-1, 0)
 }
 
-// Low implements event.LaneStore: without a cursor there is none.
+// Low implements event.Store: without a cursor there is none.
 func (s *FakeStore) Low() string {
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
@@ -140,7 +140,7 @@ func (s *FakeStore) mine(r *fakeRow) bool {
 	return own
 }
 
-// Unsettled implements event.LaneStore.
+// Unsettled implements event.Store.
 func (s *FakeStore) Unsettled(ctx context.Context, rows []event.RowID) ([]event.UnsettledRow, error) {
 	f, err := s.enter(ctx, "Unsettled")
 	if err != nil {

@@ -34,6 +34,7 @@ type FakeSinkOptions struct {
 
 // FakeSink is a producer on a FakeKafka. It obeys every sentence of event.Sink.
 type FakeSink struct {
+	fastLink
 	k *FakeKafka
 	o FakeSinkOptions
 

@@ -89,7 +89,7 @@ func TestFakeSink_Conformance(t *testing.T) {
 	t.Parallel()
 	c := &fakeCluster{kafka: NewFakeKafka(1), limits: map[string]int{}, silent: map[string]bool{}}
 	RunSink(t, SinkHarness{
-		Open: func(t *testing.T, wait time.Duration) event.Sink {
+		Open: func(t *testing.T, wait time.Duration) event.Writer {
 			s := c.kafka.Sink(FakeSinkOptions{Patience: wait, Check: c.check, Silence: c.silence, Shuffle: true})
 			t.Cleanup(s.Kill)
 			return s

@@ -44,6 +44,7 @@ type FakeFault struct {
 
 // FakeStore is one session on a FakeDB. It obeys every sentence of event.Store and event.Admin.
 type FakeStore struct {
+	plainTable
 	o        FakeStoreOptions
 	db       *FakeDB
 	calls    atomic.Int64

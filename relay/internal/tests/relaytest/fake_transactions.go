@@ -16,6 +16,7 @@ const maxUnmarked = 3
 // together with the note of them in the group, or not at all. What a read_committed reader sees is in the
 // FakeKafka; aborted records are not.
 type FakeTransactions struct {
+	fastLink
 	m *FakeMember
 	o FakeSinkOptions
 	// unknown says for how long the outcome of a commit is not known, which happened or did not.

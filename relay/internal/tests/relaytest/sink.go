@@ -15,7 +15,7 @@ import (
 // SinkHarness says how RunSink reaches one cluster. Its functions are called from parallel tests.
 type SinkHarness struct {
 	// Open makes a sink whose Write waits as long as wait for what does not answer. The suite closes it.
-	Open func(t *testing.T, wait time.Duration) event.Sink
+	Open func(t *testing.T, wait time.Duration) event.Writer
 	// Topic makes a topic of the test's own that takes records of up to maxBytes; 0 for the cluster's
 	// default.
 	Topic func(t *testing.T, partitions int32, maxBytes int) string
@@ -37,7 +37,7 @@ type SinkRecord struct {
 	Headers    []event.Header
 }
 
-// RunSink checks that a sink keeps what event.Sink promises.
+// RunSink checks that a sink keeps what event.Writer promises.
 func RunSink(t *testing.T, h SinkHarness) {
 	for _, c := range sinkCases() {
 		t.Run(c.name, func(t *testing.T) {
@@ -64,7 +64,7 @@ type sinkCase struct {
 type sinkBed struct {
 	*testing.T
 	h    SinkHarness
-	sink event.Sink
+	sink event.Writer
 }
 
 // sinkWrite is one Write and its reports. A second report for a record fails the test.

@@ -12,7 +12,7 @@ import (
 
 // Store is what a database package implements: the poller's needs and the operators'.
 type Store interface {
-	event.LaneStore
+	event.Store
 	event.Admin
 }
 

@@ -109,7 +109,7 @@ func (b *bed) nastyKeys() []string {
 
 // EachLane reads a table of n lanes lane by lane and returns the keys that came, of rows without one the row: all
 // were of the lane that event.LaneOf gives.
-func EachLane(t testing.TB, s event.LaneStore, n int32) (keys []string) {
+func EachLane(t testing.TB, s event.Store, n int32) (keys []string) {
 	t.Helper()
 	var busy []event.RowID
 	for lane := range n {

@@ -11,7 +11,8 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/source/sqlite"
+	"github.com/postrider/postrider/relay/internal/source/drivers"
+	"github.com/postrider/postrider/relay/internal/source/table"
 )
 
 // recovery is how long after the last fault everything that is free must be sent.
@@ -82,9 +83,9 @@ func (w *world) pending(free bool) (n int) {
 }
 
 // people1 is the way to the table of those who operate it.
-func (w *world) people1() *sqlite.Store {
+func (w *world) people1() *table.Store {
 	defaults := config.Default()
-	s, err := sqlite.Open(context.Background(), event.StoreOptions{URL: "sqlite:" + w.path, Name: outboxName, Relay: "people", Table: defaults.Table(),
+	s, err := table.Open(context.Background(), drivers.Connect, event.StoreOptions{URL: "sqlite:" + w.path, Name: outboxName, Relay: "people", Table: defaults.Table(),
 		Claim: event.ClaimLanes, Lanes: w.lanes, OnDead: w.onDead})
 	require.NoError(w.t, err)
 	return s

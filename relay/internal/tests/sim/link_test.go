@@ -17,14 +17,14 @@ type link struct {
 	name string
 
 	mu    sync.Mutex
-	conns map[*conn]bool
+	conns map[*simConn]bool
 	dead  bool
 	died  chan struct{} // closed when dead
 	still time.Time     // nothing moves before
 }
 
 func newLink(w *world, name string) *link {
-	l := &link{w: w, name: name, conns: map[*conn]bool{}, died: make(chan struct{})}
+	l := &link{w: w, name: name, conns: map[*simConn]bool{}, died: make(chan struct{})}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.links = append(w.links, l)
@@ -52,7 +52,7 @@ func (l *link) dial(ctx context.Context, network, address string) (net.Conn, err
 	if err != nil {
 		return nil, refused(address)
 	}
-	c := &conn{Conn: inner, l: l, address: address, closed: make(chan struct{}), givenUp: make(chan struct{}), asked: map[int32]question{}}
+	c := &simConn{Conn: inner, l: l, address: address, closed: make(chan struct{}), givenUp: make(chan struct{}), asked: map[int32]question{}}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.dead {
@@ -111,7 +111,7 @@ func (l *link) kill() {
 		close(l.died)
 	}
 	conns := l.conns
-	l.conns = map[*conn]bool{}
+	l.conns = map[*simConn]bool{}
 	l.mu.Unlock()
 	for c := range conns {
 		_ = c.Close()
@@ -127,7 +127,7 @@ func (l *link) isDead() bool {
 // cut ends the connections to a broker.
 func (l *link) cut(address string) {
 	l.mu.Lock()
-	var conns []*conn
+	var conns []*simConn
 	for c := range l.conns {
 		if c.address == address {
 			conns = append(conns, c)

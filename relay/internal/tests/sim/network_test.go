@@ -39,8 +39,8 @@ func (t toll) String() string {
 	return [...]string{"passes", "lost", "half", "silence", "straggles", "twice", "slow", "last"}[t]
 }
 
-// conn is a client's end of a connection to a broker.
-type conn struct {
+// simConn is a client's end of a connection to a broker.
+type simConn struct {
 	net.Conn
 	l       *link
 	address string
@@ -68,7 +68,7 @@ type question struct {
 	answered chan struct{}
 }
 
-func (c *conn) Close() error {
+func (c *simConn) Close() error {
 	c.once.Do(func() {
 		close(c.closed)
 		c.until(time.Now())
@@ -87,7 +87,7 @@ func (c *conn) Close() error {
 
 // joining says whether the group's coordinator owes an answer. kfake forgets the session timeout of a member whom it
 // cannot answer; a broker does not.
-func (c *conn) joining() bool {
+func (c *simConn) joining() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, q := range c.asked {
@@ -99,7 +99,7 @@ func (c *conn) joining() bool {
 }
 
 // Write is called by the client library with one whole request.
-func (c *conn) Write(b []byte) (int, error) {
+func (c *simConn) Write(b []byte) (int, error) {
 	if err := c.l.pass(c.closed); err != nil {
 		return 0, err
 	}
@@ -149,13 +149,13 @@ func (c *conn) Write(b []byte) (int, error) {
 }
 
 // straggle ends the connection for the client. The broker takes the request all the same, later.
-func (c *conn) straggle(b []byte, late time.Duration) {
+func (c *simConn) straggle(b []byte, late time.Duration) {
 	c.linger(append([]byte(nil), b...), late)
 	_ = c.Close()
 }
 
 // linger takes the connection from the client and keeps it for the broker, which is told b after a while.
-func (c *conn) linger(b []byte, late time.Duration) {
+func (c *simConn) linger(b []byte, late time.Duration) {
 	if c.gone.Swap(true) {
 		return
 	}
@@ -170,19 +170,19 @@ func (c *conn) linger(b []byte, late time.Duration) {
 	})
 }
 
-func (c *conn) SetDeadline(t time.Time) error {
+func (c *simConn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
 // until hears of a deadline. One that is over already is the client's way to give up a request, and frees it at once.
 // Others do not count here: what is slow is the network, behind buffers that have taken the request.
-func (c *conn) until(t time.Time) {
+func (c *simConn) until(t time.Time) {
 	if !t.IsZero() && !t.After(time.Now()) {
 		c.giveUp.Do(func() { close(c.givenUp) })
 	}
 }
 
-func (c *conn) SetReadDeadline(t time.Time) error {
+func (c *simConn) SetReadDeadline(t time.Time) error {
 	c.until(t)
 	if c.gone.Load() {
 		return net.ErrClosed
@@ -190,7 +190,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-func (c *conn) SetWriteDeadline(t time.Time) error {
+func (c *simConn) SetWriteDeadline(t time.Time) error {
 	c.until(t)
 	if c.gone.Load() {
 		return net.ErrClosed
@@ -198,7 +198,7 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return c.Conn.SetWriteDeadline(t)
 }
 
-func (c *conn) Read(b []byte) (int, error) {
+func (c *simConn) Read(b []byte) (int, error) {
 	for len(c.in) == 0 {
 		if err := c.next(); err != nil {
 			return 0, err
@@ -210,7 +210,7 @@ func (c *conn) Read(b []byte) (int, error) {
 }
 
 // next takes one answer off the network.
-func (c *conn) next() error {
+func (c *simConn) next() error {
 	if c.gone.Load() {
 		return net.ErrClosed
 	}

@@ -13,8 +13,13 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/kafka"
-	"github.com/postrider/postrider/relay/internal/source/sqlite"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/kafka/lanes"
+	observers "github.com/postrider/postrider/relay/internal/observe/hooks"
+	"github.com/postrider/postrider/relay/internal/source/drivers"
+	stores "github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/source/table"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 )
 
 // process is one life of a relay.
@@ -33,7 +38,7 @@ type process struct {
 
 const outboxName = "orders"
 
-// open starts a relay as package app does.
+// open starts a relay as package run does.
 func (w *world) open(slot, life int) *process {
 	relayName := fmt.Sprintf("relay-%d", slot)
 	p := &process{w: w, slot: slot, name: fmt.Sprintf("%s.%d", relayName, life), done: make(chan struct{})}
@@ -43,14 +48,14 @@ func (w *world) open(slot, life int) *process {
 	inner := w.openStore(ctx, relayName)
 	p.store = newStore(p, inner)
 	o := engine.Options{
-		Name: relayName, Store: p.store, Claim: event.ClaimLanes, LaneCount: w.lanes, OnDead: w.onDead,
+		Store: p.store, Claim: event.ClaimLanes, LaneCount: w.lanes, OnDead: w.onDead,
 		Retry: event.Backoff{Initial: time.Second, Max: 4 * time.Second, MaxAttempts: w.attempts},
 		Batch: w.batch, DrainTimeout: w.drain, Hooks: hooks{p}, Logger: w.log.logger(p.name),
 	}
 	if w.deadTopic {
 		o.DeadLetterTopic = deadTopic
 	}
-	p.connect(ctx, inner, &o)
+	p.connect(ctx, relayName, inner, &o)
 	p.relay = engine.New(o)
 	w.log.add(p.name, "starts")
 	go func() {
@@ -62,11 +67,11 @@ func (w *world) open(slot, life int) *process {
 	return p
 }
 
-// openStore tries again while a service's slow transaction holds the database, as package app does.
-func (w *world) openStore(ctx context.Context, relayName string) *sqlite.Store {
+// openStore tries again while a service's slow transaction holds the database, as package run does.
+func (w *world) openStore(ctx context.Context, relayName string) *table.Store {
 	defaults := config.Default()
 	for tries := 1; ; tries++ {
-		store, err := sqlite.Open(ctx, event.StoreOptions{
+		store, err := table.Open(ctx, drivers.Connect, event.StoreOptions{
 			URL: "sqlite:" + w.path, Name: outboxName, Relay: relayName, Table: defaults.Table(), Claim: event.ClaimLanes, Lanes: w.lanes, OnDead: w.onDead,
 		})
 		if err == nil {
@@ -77,38 +82,34 @@ func (w *world) openStore(ctx context.Context, relayName string) *sqlite.Store {
 	}
 }
 
-// connect gives the relay its way to Kafka.
-func (p *process) connect(ctx context.Context, inner *sqlite.Store, o *engine.Options) {
+// connect gives the relay its way to Kafka, from a configuration and through the functions that package run calls.
+func (p *process) connect(ctx context.Context, relayName string, inner *table.Store, o *engine.Options) {
 	w := p.w
 	seeds := make([]string, w.brokers)
 	for i := range seeds {
 		seeds[i] = brokerAddress(i)
 	}
-	props := w.groupProperties(o.Name, map[string]string{"bootstrap.servers": strings.Join(seeds, ","), "request.timeout.ms": "4000"})
+	props := w.groupProperties(relayName, map[string]string{"bootstrap.servers": strings.Join(seeds, ","), "request.timeout.ms": "4000"})
 	for _, p := range w.properties {
 		props[p[0]] = p[1]
 	}
-	cfg, problems, _ := kafka.Parse(props)
-	require.Empty(w.t, problems)
-	ko := kafka.Options{Logger: o.Logger, Dial: p.link.dial}
-	table, err := inner.Identity(ctx)
-	require.NoError(w.t, err)
-	g := kafka.GroupOptions{Name: outboxName, Relay: o.Name, Table: table, Lanes: w.lanes, SessionTimeout: w.session, GiveTimeout: w.drain}
-	if !w.atLeastOnce {
-		g.Flows, g.TransactionsV1 = w.flows, w.txnV1
+	cfg := &stores.Target{Config: config.Default(), Cluster: clustertest.Access(w.t, props)}
+	cfg.Database.URL, cfg.Outbox.Name = config.NewSecret("sqlite:"+w.path), outboxName
+	cfg.Relay.Name, cfg.Relay.Lanes, cfg.Relay.Flows, cfg.Relay.SessionTimeout = relayName, int(w.lanes), w.flows, w.session
+	if w.atLeastOnce {
+		cfg.Relay.Delivery = config.AtLeastOnce
+	} else if w.txnV1 {
+		cfg.Relay.TransactionProtocol = config.TransactionsV1
 	}
-	group, err := kafka.NewGroup(cfg, ko, g)
+	site, err := stores.NewSite(ctx, cfg, inner, nil)
 	require.NoError(w.t, err)
-	o.Lanes = group
-	o.SpreadFrom = w.spreadFrom
-	for i := range w.flows {
-		var flow event.Sink
-		if w.atLeastOnce {
-			flow, err = kafka.NewSink(cfg, ko)
-		} else {
-			flow, err = kafka.NewTransactions(cfg, ko, group, i)
-		}
-		require.NoError(w.t, err)
+	group := stores.MemberOptions(cfg, site)
+	group.Lanes = lanes.Options{DrainTimeout: w.drain, Standbys: lanes.Standbys{MinActive: w.relays}}
+	publisher, err := cfg.Cluster.Publisher(ctx, conn.Options{Logger: o.Logger, Dial: p.link.dial}, &group, w.flows)
+	require.NoError(w.t, err)
+	o.Lanes, o.SpreadFrom = publisher.Group, w.spreadFrom
+	o.Hooks = observers.Set{Hooks: o.Hooks, Observers: []observers.Observer{site}}
+	for _, flow := range publisher.Flows {
 		o.Flows = append(o.Flows, flow)
 	}
 }

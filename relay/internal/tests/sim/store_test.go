@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/source/sqlite"
+	"github.com/postrider/postrider/relay/internal/source/table"
 )
 
 var (
@@ -19,7 +19,7 @@ var (
 
 // store is a process's way to the database.
 type store struct {
-	*sqlite.Store
+	*table.Store
 	p    *process
 	life context.Context
 	kill context.CancelFunc
@@ -29,7 +29,7 @@ type store struct {
 // SingleWriter lets the relay write marks side by side, as it does on servers.
 func (s *store) SingleWriter() bool { return false }
 
-func newStore(p *process, inner *sqlite.Store) *store {
+func newStore(p *process, inner *table.Store) *store {
 	s := &store{Store: inner, p: p}
 	s.life, s.kill = context.WithCancel(context.Background())
 	return s

@@ -15,7 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/kafka"
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -38,27 +41,21 @@ func inVirtualTime(t *testing.T, f func(t *testing.T, k *timed)) {
 	})
 }
 
-func (k *timed) config(more ...string) kafka.Config {
-	cfg, problems, _ := kafka.Parse(kafkatest.Properties(brokerAddress(0), more...))
-	require.Empty(k.t, problems)
-	return cfg
+func (k *timed) config(more ...string) *cluster.Access {
+	return clustertest.Access(k.t, kafkatest.Properties(brokerAddress(0), more...))
 }
 
-func (k *timed) sink(o kafka.Options, more ...string) *kafka.Sink {
+func (k *timed) sink(o conn.Options, more ...string) *cluster.Flow {
 	if o.Dial == nil {
 		o.Dial = k.net.DialContext
 	}
-	s, err := kafka.NewSink(k.config(more...), o)
-	require.NoError(k.t, err)
-	kafkatest.CloseLater(k.t, s)
-	return s
+	return clustertest.Flow(k.t, k.config(more...), o, nil)
 }
 
 // join starts a relay of an outbox with two lanes.
-func (k *timed) join(keeper *kafkatest.Keeper, link *kafkatest.Link, more ...string) *kafka.Group {
-	g, err := kafka.NewGroup(k.config(more...), kafka.Options{Dial: link.Dial},
-		kafka.GroupOptions{Name: "shop", Relay: keeper.Name, Table: "t", Lanes: 2, Flows: 1, SessionTimeout: 6 * time.Second})
-	require.NoError(k.t, err)
+func (k *timed) join(keeper *kafkatest.Keeper, link *kafkatest.Link, more ...string) *cluster.Group {
+	g := clustertest.Group(k.t, k.config(more...), conn.Options{Dial: link.Dial},
+		control.Options{Outbox: "shop", Relay: keeper.Name, Table: "t", Lanes: 2, Flows: 1, SessionTimeout: 6 * time.Second}, nil)
 	kafkatest.Join(k.t, g.Run, keeper)
 	return g
 }
@@ -92,7 +89,7 @@ func TestTiming_TakeoverFollowsTheSessionTimeout(t *testing.T) {
 func TestTiming_WaitingRecordsLeaveSoonAfterAnOutage(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, k *timed) {
 		link := k.link()
-		s := k.sink(kafka.Options{Dial: link.Dial})
+		s := k.sink(conn.Options{Dial: link.Dial})
 		kafkatest.RequireAcked(t, kafkatest.Send(t, s, kafkatest.Record("t", "k", "0")))
 		link.Set(kafkatest.LinkCut, "")
 		w := kafkatest.Begin(t.Context(), s, kafkatest.Record("t", "k", "1"))
@@ -108,7 +105,7 @@ func TestTiming_WaitingRecordsLeaveSoonAfterAnOutage(t *testing.T) {
 
 func TestTiming_ForgottenProducerRecoversWithinSeconds(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, k *timed) {
-		s := k.sink(kafka.Options{})
+		s := k.sink(conn.Options{})
 		for _, err := range []*kerr.Error{kerr.UnknownProducerID, kerr.OutOfOrderSequenceNumber, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping} {
 			k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "t", Err: err, Count: 2})
 			began := time.Now()
@@ -118,7 +115,7 @@ func TestTiming_ForgottenProducerRecoversWithinSeconds(t *testing.T) {
 	})
 }
 
-// Each response restarts the timeout, but a Write returns after five times Patience at the latest.
+// Each response restarts the timeout, but a Write returns after five times ResponseTimeout at the latest.
 func TestTiming_WriteToASlowPartitionHasAnEnd(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, k *timed) {
 		const patience = 500 * time.Millisecond
@@ -127,7 +124,7 @@ func TestTiming_WriteToASlowPartitionHasAnEnd(t *testing.T) {
 			k.SleepControl(func() { time.Sleep(100 * time.Millisecond) })
 			return nil, nil, false
 		})
-		s := k.sink(kafka.Options{Patience: patience}, "max.request.size", "1024")
+		s := k.sink(conn.Options{ResponseTimeout: patience}, "max.request.size", "1024")
 		recs := slices.Repeat([]event.Record{kafkatest.Record("t", "k", strings.Repeat("x", 600))}, 30) // Each takes a round.
 		began := time.Now()
 		w := kafkatest.Begin(t.Context(), s, recs...)
@@ -163,16 +160,14 @@ func TestTiming_OnlyTheFirstWriteWaitsForAStalledPartition(t *testing.T) {
 	}
 	t.Parallel()
 	t.Run("at-least-once", func(t *testing.T) {
-		inVirtualTime(t, func(t *testing.T, k *timed) { check(t, k, k.sink(kafka.Options{Patience: patience})) })
+		inVirtualTime(t, func(t *testing.T, k *timed) { check(t, k, k.sink(conn.Options{ResponseTimeout: patience})) })
 	})
 	t.Run("exactly-once", func(t *testing.T) {
 		inVirtualTime(t, func(t *testing.T, k *timed) {
 			keeper := kafkatest.NewKeeper(t, kafkatest.NewOwners(), "a")
 			g := k.join(keeper, k.link())
 			kafkatest.Until(t, "a owns both lanes", func() bool { return keeper.Owners.Count("a") == 2 && g.Settled() })
-			s, err := kafka.NewTransactions(k.config(), kafka.Options{Dial: k.net.DialContext, Patience: patience}, g, 0)
-			require.NoError(t, err)
-			kafkatest.CloseLater(t, s)
+			s := clustertest.Flow(t, k.config(), conn.Options{Dial: k.net.DialContext, ResponseTimeout: patience}, g)
 			check(t, k, s)
 		})
 	})

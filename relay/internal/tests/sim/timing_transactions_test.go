@@ -19,8 +19,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/kafka"
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/txn"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -28,20 +31,16 @@ import (
 // These are the tests of package txn in which one of its timeouts must expire and another must not.
 
 // transactions returns a flow of the only relay of an outbox with two lanes. more holds pairs of property and value.
-func (k *timed) transactions(outbox string, o kafka.Options, more ...string) *kafka.Transactions {
-	g, err := kafka.NewGroup(k.config(), kafka.Options{Dial: k.net.DialContext},
-		kafka.GroupOptions{Name: outbox, Relay: "a", Table: "t", Lanes: 2, Flows: 1, SessionTimeout: 6 * time.Second})
-	require.NoError(k.t, err)
+func (k *timed) transactions(outbox string, o conn.Options, more ...string) *cluster.Flow {
+	g := clustertest.Group(k.t, k.config(), conn.Options{Dial: k.net.DialContext},
+		control.Options{Outbox: outbox, Relay: "a", Table: "t", Lanes: 2, Flows: 1, SessionTimeout: 6 * time.Second}, nil)
 	keeper := kafkatest.NewKeeper(k.t, kafkatest.NewOwners(), "a")
 	kafkatest.Join(k.t, g.Run, keeper)
 	kafkatest.Until(k.t, "the relay owns both lanes", func() bool { return keeper.Owners.Count("a") == 2 && g.Settled() })
 	if o.Dial == nil {
 		o.Dial = k.net.DialContext
 	}
-	s, err := kafka.NewTransactions(k.config(more...), o, g, 0)
-	require.NoError(k.t, err)
-	kafkatest.CloseLater(k.t, s)
-	return s
+	return clustertest.Flow(k.t, k.config(more...), o, g)
 }
 
 // committed waits until a topic has no open transaction, and returns the committed values of each key.
@@ -89,7 +88,7 @@ func TestUnresponsive_PartitionIsLeftOutUntilItAnswers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, k *timed) {
 		stalled := func(value string) event.Record { return kafkatest.Row("t", "a", value, 0) }
 		other := func(value string) event.Record { return kafkatest.Row("other", "a", value, 1) }
-		s := k.transactions("shop", kafka.Options{Patience: 2 * time.Second})
+		s := k.transactions("shop", conn.Options{ResponseTimeout: 2 * time.Second})
 		kafkatest.Deliver(t, s, stalled("0"), other("0"))
 		resume := kafkatest.Stall(k.Cluster, "t")
 		results := kafkatest.SendNow(t, s, stalled("1"), other("1"), stalled("2"), other("2"))
@@ -120,7 +119,7 @@ func TestUnresponsive_TopicDoesNotStopOtherTopics(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, k *timed) {
 		writes, sinks := tier.Pick(3, 20), map[string]event.Sink{}
 		for _, name := range []string{"a", "b"} {
-			sinks[name] = k.transactions(name, kafka.Options{Patience: 3 * time.Second})
+			sinks[name] = k.transactions(name, conn.Options{ResponseTimeout: 3 * time.Second})
 			kafkatest.Deliver(t, sinks[name], kafkatest.Row("t", name, "0", 0), kafkatest.Row("other", name, "0", 1))
 		}
 		resume := kafkatest.Stall(k.Cluster, "t")
@@ -145,7 +144,7 @@ func TestUnresponsive_TopicDoesNotStopOtherTopics(t *testing.T) {
 func TestUnresponsive_SlowBrokerGetsMoreTime(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, k *timed) {
 		const timeout = 200 * time.Millisecond
-		s := k.transactions("shop", kafka.Options{Patience: timeout})
+		s := k.transactions("shop", conn.Options{ResponseTimeout: timeout})
 		k.delay(kmsg.Produce, 3*timeout)
 		for _, value := range counter(3) {
 			kafkatest.Until(t, "the record is acknowledged", func() bool {
@@ -163,7 +162,7 @@ func TestUnresponsive_SlowBrokerGetsMoreTime(t *testing.T) {
 // The search for many bad records continues in later writes.
 func TestRejections_DoNotHoldUpOtherTopics(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, k *timed) {
-		s := k.transactions("shop", kafka.Options{Patience: time.Second})
+		s := k.transactions("shop", conn.Options{ResponseTimeout: time.Second})
 		kafkatest.Deliver(t, s, kafkatest.Row("t", "a", "0", 0), kafkatest.Row("other", "a", "0", 1))
 		k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "t", Err: kerr.InvalidRecord, Count: -1})
 		ends := k.delay(kmsg.EndTxn, 50*time.Millisecond)
@@ -228,7 +227,7 @@ func TestClose_FinishesAnAbortThatAnOutageDelayed(t *testing.T) {
 			}
 			return &stuckConn{Conn: c, drop: drop}, nil
 		}
-		s := k.transactions("shop", kafka.Options{Dial: dial, Patience: time.Second}, "transaction.timeout.ms", "600000")
+		s := k.transactions("shop", conn.Options{Dial: dial, ResponseTimeout: time.Second}, "transaction.timeout.ms", "600000")
 		var unmarked []event.Result
 		for n := range txn.Slots { // Every slot then has a client, so the next write gets as far as its offsets.
 			kafkatest.SendUntilAcked(t, s, []event.Record{kafkatest.Row("t", "k", fmt.Sprint(n), 0)}, func(sent []event.Result) {
@@ -267,7 +266,7 @@ func TestClose_AbortsAStuckWrite(t *testing.T) {
 					}
 					return &stuckConn{Conn: c, drop: drop}, nil
 				}
-				s := k.transactions("shop", kafka.Options{Dial: dial}, "transaction.timeout.ms", "600000")
+				s := k.transactions("shop", conn.Options{Dial: dial}, "transaction.timeout.ms", "600000")
 				kafkatest.Deliver(t, s, kafkatest.Row("t", "k", "0", 0))
 				armed.Store(true)
 				next := kafkatest.Row("t", "k", "1", 0)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	tables "github.com/postrider/postrider/relay/internal/source/table"
 	"strings"
 	"sync"
 	"testing"
@@ -69,9 +70,9 @@ func reader(t *testing.T, table *Table) event.Admin {
 	}
 	var err error
 	if table.dialect.Parking().TextHeaders {
-		store, err = postgres.Open(t.Context(), o)
+		store, err = tables.Open(t.Context(), postgres.TableAccess, o)
 	} else {
-		store, err = mysql.Open(t.Context(), o)
+		store, err = tables.Open(t.Context(), mysql.TableAccess, o)
 	}
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = store.Close() })

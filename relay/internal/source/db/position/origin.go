@@ -69,14 +69,6 @@ type Server interface {
 	Shared(ctx context.Context) (bool, error)
 }
 
-// ServerOf returns the Server of a store or of its backend, or nil if it has none.
-func ServerOf(store any) Server {
-	if s, ok := store.(interface{ Server() Server }); ok {
-		return s.Server()
-	}
-	return nil
-}
-
 // Digest is the form in which Origin holds names, which are of no concern to other users of the Kafka cluster.
 func Digest(parts ...any) string {
 	sum := sha256.Sum256(fmt.Appendln(nil, parts...))

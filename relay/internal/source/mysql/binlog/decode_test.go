@@ -3,6 +3,7 @@ package binlog
 import (
 	"encoding/json"
 	"fmt"
+	tables "github.com/postrider/postrider/relay/internal/source/table"
 	"math"
 	"math/rand/v2"
 	"strings"
@@ -35,7 +36,7 @@ func sameEvents(r *rig, want []*event.Event, got []cdc.Change) {
 func (r *rig) poll() []*event.Event {
 	table := r.table
 	table.AfterSend = "delete"
-	s, err := mysql.Open(r.ctx, event.StoreOptions{URL: r.url.String(), Name: r.name, Table: table})
+	s, err := tables.Open(r.ctx, mysql.TableAccess, event.StoreOptions{URL: r.url.String(), Name: r.name, Table: table})
 	require.NoError(r, err)
 	defer func() { _ = s.Close() }()
 	_, err = s.Acquire(r.ctx, nil)

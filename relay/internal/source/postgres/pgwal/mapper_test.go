@@ -2,6 +2,7 @@ package pgwal
 
 import (
 	"fmt"
+	tables "github.com/postrider/postrider/relay/internal/source/table"
 	"strings"
 	"testing"
 
@@ -80,7 +81,7 @@ func TestEventsEqualPolledOnes(t *testing.T) {
 					}
 					r.exec(`INSERT INTO "Out'box.é" VALUES (DEFAULT, ` + strings.Join(row, ", ") + ")")
 				}
-				store, err := postgres.Open(r.ctx, event.StoreOptions{URL: r.options.URL, Name: r.options.Name, Table: *table})
+				store, err := tables.Open(r.ctx, postgres.TableAccess, event.StoreOptions{URL: r.options.URL, Name: r.options.Name, Table: *table})
 				require.NoError(r, err)
 				defer func() { _ = store.Close() }()
 				var polled []*event.Event

@@ -85,10 +85,6 @@ type readersFlow struct {
 	reader *Reader
 }
 
-// AwaitsMarks asks the engine for prompt marks. The reader parks a key's events for as long as one of them is unmarked, so a
-// busy key might otherwise never leave the parked table.
-func (readersFlow) AwaitsMarks() bool { return true }
-
 func (f readersFlow) Close(ctx context.Context) error {
 	if finish := f.reader.finish.Load(); finish != nil {
 		(*finish)(ctx)

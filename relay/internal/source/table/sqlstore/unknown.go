@@ -23,13 +23,13 @@ type UnknownScan struct {
 	found []string // rechecked on each call, so that an alert does not clear when the window moves on
 }
 
-// Count implements event.UnknownCounter.
+// Count implements event.Admin.
 func (u *UnknownScan) Count(ctx context.Context, a *Admin) (event.Count, error) {
 	ids, complete, err := u.find(ctx, a)
 	return event.Count{Value: int64(len(ids)), Exact: complete}, during("count rows with an unknown status", err)
 }
 
-// CountUnknown implements event.UnknownCounter in one statement, which may scan the table.
+// CountUnknown implements event.Admin in one statement, which may scan the table.
 func (a *Admin) CountUnknown(ctx context.Context) (event.Count, error) {
 	n, _, err := a.count(ctx, event.StateUnknown, maxUnknown)
 	return n, during("count rows with an unknown status", err)

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"fmt"
@@ -13,6 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/kafka/topics"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -20,7 +24,7 @@ func TestSink_MissingTopicIsNoticedOnceItExists(t *testing.T) {
 	t.Parallel()
 	kafkatest.EachBroker(t, func(t *testing.T, seed string) {
 		name := kafkatest.UniqueName("late")
-		s := open(t, parsed(t, kafkatest.Properties(seed)), Options{UnknownTopicGrace: time.Hour})
+		s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{UnknownTopicGrace: time.Hour})
 		f := kafkatest.Send(t, s, kafkatest.Record(name, "k", "v"))[0].Failure
 		require.Equal(t, event.ClassPermanent, f.Class)
 		require.Equal(t, time.Hour, f.Grace)
@@ -38,12 +42,12 @@ func TestSink_CreatesTopicsByChoiceOnly(t *testing.T) {
 	kafkatest.EachBroker(t, func(t *testing.T, seed string) {
 		name := kafkatest.UniqueName("made")
 		t.Cleanup(func() { dropTopic(t, seed, name) })
-		s := open(t, parsed(t, kafkatest.Properties(seed)), Options{CreateTopics: CreateTopics{Partitions: 3}})
+		s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{CreateTopics: conn.CreateTopics{Partitions: 3}})
 		require.Nil(t, kafkatest.Send(t, s, kafkatest.Record(name, "k", "v"))[0].Failure)
 		m, err := kafkatest.Admin(t, seed).Metadata(t.Context(), name)
 		require.NoError(t, err)
 		require.Len(t, m.Topics[name].Partitions, 3)
-		found := s.CheckTopics(t.Context(), []string{name, name})
+		found := s.Topics.Check(t.Context(), []string{name, name})
 		require.Len(t, found, 1)
 		require.True(t, found[0].Minor, "a cluster with one broker has one replica of each topic")
 	})
@@ -56,9 +60,9 @@ func TestSink_HintAsksForReplicasThatTheClusterHas(t *testing.T) {
 		cluster, err := kfake.NewCluster(kfake.NumBrokers(brokers))
 		require.NoError(t, err)
 		defer cluster.Close()
-		s := open(t, parsed(t, kafkatest.Properties(cluster.ListenAddrs()[0])), Options{})
+		s := open(t, clustertest.Access(t, kafkatest.Properties(cluster.ListenAddrs()[0])), conn.Options{})
 		require.Contains(t, kafkatest.Send(t, s, kafkatest.Record("nowhere", "k", "v"))[0].Failure.Hint, want)
-		require.Contains(t, s.CheckTopics(t.Context(), []string{"elsewhere"})[0].Advice, want)
+		require.Contains(t, s.Topics.Check(t.Context(), []string{"elsewhere"})[0].Advice, want)
 	}
 }
 
@@ -74,7 +78,7 @@ func TestSink_TopicDeletedAndCreatedAgain(t *testing.T) {
 		name := kafkatest.UniqueName("again")
 		kafkatest.CreateTopic(t, seed, name, 2, nil)
 		other := kafkatest.NewTopic(t, seed, 1, nil)
-		s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
+		s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
 		for life := range 3 {
 			sent := 0
 			require.Eventually(t, func() bool {
@@ -117,7 +121,7 @@ func TestSink_UsesAnAddedPartitionThatARecordNames(t *testing.T) {
 	t.Parallel()
 	kafkatest.EachBroker(t, func(t *testing.T, seed string) {
 		topic := kafkatest.NewTopic(t, seed, 1, nil)
-		s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
+		s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
 		require.Nil(t, kafkatest.Send(t, s, kafkatest.Record(topic, "k", "v"))[0].Failure)
 		_, err := kafkatest.Admin(t, seed).CreatePartitions(t.Context(), 2, topic)
 		require.NoError(t, err)
@@ -133,7 +137,7 @@ func TestSink_RefreshesMetadataInTheBackground(t *testing.T) {
 	k := kafkatest.Cluster(t)
 	seed := k.ListenAddrs()[0]
 	topic := kafkatest.NewTopic(t, seed, 1, nil)
-	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{TopicTTL: 10 * time.Millisecond})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{TopicTTL: 10 * time.Millisecond})
 	require.Nil(t, kafkatest.Send(t, s, kafkatest.Record(topic, "k", "v"))[0].Failure)
 	kafkatest.SetTopicConfig(t, seed, topic, "cleanup.policy", "compact")
 	require.Eventually(t, func() bool {
@@ -167,10 +171,10 @@ func TestSink_CheckTopics(t *testing.T) {
 	create("impossible", 2, map[string]*string{"min.insync.replicas": text("3")})
 	create("small", 3, map[string]*string{"min.insync.replicas": text("2"), "max.message.bytes": text("1000")})
 	create("compacted", 3, map[string]*string{"min.insync.replicas": text("2"), "cleanup.policy": text("compact,delete")})
-	s := open(t, parsed(t, kafkatest.Properties(seed, "max.request.size", "5000")), Options{})
-	got := map[string][]Finding{}
+	s := open(t, clustertest.Access(t, kafkatest.Properties(seed, "max.request.size", "5000")), conn.Options{})
+	got := map[string][]topics.Finding{}
 	names := []string{"good", "single", "weak", "brittle", "pair", "impossible", "small", "compacted", "missing", "not legal", "good"}
-	for _, f := range s.CheckTopics(t.Context(), names) {
+	for _, f := range s.Topics.Check(t.Context(), names) {
 		got[f.Topic] = append(got[f.Topic], f)
 	}
 	require.Empty(t, got["good"])
@@ -193,7 +197,7 @@ func TestSink_CheckTopics(t *testing.T) {
 	require.NotContains(t, got["pair"][0].Advice, "kafka-configs.sh", "with two replicas, requiring both stops writes at every broker restart")
 
 	k.Close()
-	down := open(t, parsed(t, kafkatest.Properties(seed, "request.timeout.ms", "1000")), Options{}).CheckTopics(t.Context(), []string{"good"})
+	down := open(t, clustertest.Access(t, kafkatest.Properties(seed, "request.timeout.ms", "1000")), conn.Options{}).Topics.Check(t.Context(), []string{"good"})
 	require.Len(t, down, 1)
 	require.True(t, down[0].Severe)
 	require.Contains(t, down[0].Problem, "metadata lookup failed: kafka broker "+seed)
@@ -220,7 +224,7 @@ func TestTopicPolicy_ControlTopicDropsSegmentSettings(t *testing.T) {
 	t.Parallel()
 	for _, code := range []*kerr.Error{kerr.PolicyViolation, kerr.InvalidConfig, kerr.InvalidRequest} {
 		all := kafkatest.NewOwners()
-		startGroup(t, clusterWithPolicy(t, code, "segment."), GroupOptions{Name: "shop", Table: "t", Lanes: 2}, kafkatest.NewKeeper(t, all, "a"), Options{})
+		startGroup(t, clusterWithPolicy(t, code, "segment."), control.Options{Outbox: "shop", Table: "t", Lanes: 2}, kafkatest.NewKeeper(t, all, "a"), conn.Options{})
 		kafkatest.Until(t, "lanes after "+code.Message, func() bool { return all.Count("a") == 2 })
 	}
 }
@@ -228,11 +232,11 @@ func TestTopicPolicy_ControlTopicDropsSegmentSettings(t *testing.T) {
 func TestTopicPolicy_ShowsTheBrokersMessage(t *testing.T) {
 	t.Parallel()
 	seed := clusterWithPolicy(t, kerr.PolicyViolation, "")
-	r := startGroup(t, seed, GroupOptions{Name: "shop", Table: "t", Lanes: 2}, kafkatest.NewKeeper(t, kafkatest.NewOwners(), "a"), Options{})
+	r := startGroup(t, seed, control.Options{Outbox: "shop", Table: "t", Lanes: 2}, kafkatest.NewKeeper(t, kafkatest.NewOwners(), "a"), conn.Options{})
 	err := r.Wait(t)
 	require.ErrorContains(t, err, policyMessage)
 	require.ErrorContains(t, err, "2 partitions and cleanup.policy=compact")
 
-	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{CreateTopics: CreateTopics{Partitions: 1}})
-	require.Contains(t, s.CheckTopics(t.Context(), []string{"orders"})[0].Problem, policyMessage)
+	s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{CreateTopics: conn.CreateTopics{Partitions: 1}})
+	require.Contains(t, s.Topics.Check(t.Context(), []string{"orders"})[0].Problem, policyMessage)
 }

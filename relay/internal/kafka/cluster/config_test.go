@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"encoding/json"
@@ -8,6 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -19,11 +22,12 @@ func FuzzParse(f *testing.F) {
 		if strings.HasSuffix(name, "location") || strings.HasSuffix(name, "url") {
 			return // These would read arbitrary files.
 		}
-		cfg, problems, _ := Parse(map[string]string{name: value, "bootstrap.servers": "a:1"})
-		if len(problems) > 0 {
+		properties := map[string]string{name: value, "bootstrap.servers": "a:1"}
+		if cluster.Check(properties) != nil {
 			return
 		}
-		s, err := NewSink(cfg, Options{})
+		cfg := clustertest.Access(t, properties)
+		s, err := cfg.Flow(conn.Options{}, nil, 0)
 		if err != nil {
 			t.Fatalf("%s=%q is accepted and gives no client: %v", name, value, err)
 		}
@@ -31,11 +35,11 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// Config keeps its secrets in an unexported field, where fmt does not call their methods.
+// fmt does not call the methods of a value in an unexported field.
 func TestConfig_ShowsNoSecret(t *testing.T) {
 	t.Parallel()
 	const password = "p#G>P"
-	cfg := parsed(t, kafkatest.Properties("a:1", "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "app", "sasl.password", password))
+	cfg, _, _ := clustertest.Access(t, kafkatest.Properties("a:1", "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "app", "sasl.password", password)).Settings()
 	shown, err := json.Marshal(cfg)
 	require.NoError(t, err)
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%d"} {

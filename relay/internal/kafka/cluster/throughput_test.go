@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"bytes"
@@ -9,7 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/txn"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -17,17 +19,19 @@ import (
 // broker.
 func BenchmarkSink_Write(b *testing.B) {
 	addr := kafkatest.RealBroker(b)
-	onSizes(b, addr, 1, func(b *testing.B) event.Sink { return open(b, parsed(b, kafkatest.Properties(addr)), Options{}) })
+	onSizes(b, addr, 1, func(b *testing.B) event.Writer {
+		return open(b, clustertest.Access(b, kafkatest.Properties(addr)), conn.Options{})
+	})
 }
 
 // BenchmarkTransactions_Write is the same in transactions, of 8 lanes.
 func BenchmarkTransactions_Write(b *testing.B) {
 	addr := kafkatest.RealBroker(b)
-	onSizes(b, addr, 2*txn.Slots, func(b *testing.B) event.Sink { return openTx(b, addr, newLanes(b, addr, 8), Options{}) })
+	onSizes(b, addr, 2*txn.Slots, func(b *testing.B) event.Writer { return openTx(b, addr, newLanes(b, addr, 8), conn.Options{}) })
 }
 
 // onSizes measures Writes of three sizes, after some that connect and learn the topic.
-func onSizes(b *testing.B, addr string, before int, open func(b *testing.B) event.Sink) {
+func onSizes(b *testing.B, addr string, before int, open func(b *testing.B) event.Writer) {
 	for _, size := range []int{1, 100, 2000} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			topic := kafkatest.NewTopic(b, addr, 12, nil)
@@ -48,7 +52,7 @@ func benchmarkRecords(topic string, size int) []event.Record {
 	return recs
 }
 
-func benchmarkWrite(b *testing.B, s event.Sink, before int, recs []event.Record) {
+func benchmarkWrite(b *testing.B, s event.Writer, before int, recs []event.Record) {
 	var failed atomic.Int64
 	report := func(_ int, r event.Result) {
 		switch {

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -38,10 +39,10 @@ func TestARefusedCodecMakesEventsWait(t *testing.T) {
 					require.ErrorContains(t, r.Failure, "kafka.compression.type")
 				}
 			}
-			eachSink(t, func(t *testing.T, open func(string, Options, ...string) healthySink) {
+			eachSink(t, func(t *testing.T, open func(string, conn.Options, ...string) healthySink) {
 				k := kafkatest.Cluster(t, kfake.SeedTopics(1, "t"))
 				seed := k.ListenAddrs()[0]
-				s := open(seed, Options{}, "compression.type", "lz4")
+				s := open(seed, conn.Options{}, "compression.type", "lz4")
 				fault := refuseCodecs(k, refusal)
 				requireWaits(t, kafkatest.Send(t, s, padded(0, 2, 1000)...))
 				fault.Remove()
@@ -54,8 +55,8 @@ func TestARefusedCodecMakesEventsWait(t *testing.T) {
 				seed := k.ListenAddrs()[0]
 				g := newLanes(t, seed, 1)
 				refuseCodecs(k, refusal)
-				flow := openTx(t, seed, g, Options{}, "compression.type", "lz4")
-				require.NoError(t, g.Lead(t.Context(), flow, func() {}, func(ctx context.Context, term cdc.Term) error {
+				flow := openTx(t, seed, g, conn.Options{}, "compression.type", "lz4")
+				require.NoError(t, g.Lead(t.Context(), flow.Transactions, func() {}, func(ctx context.Context, term cdc.Term) error {
 					results, err := term.Commit(ctx, padded(0, 1, 1000), []byte("1"))
 					requireWaits(t, results)
 					return err
@@ -74,9 +75,9 @@ func TestAnErrorOutsideProduceCostsNoAttempt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			eachSink(t, func(t *testing.T, open func(string, Options, ...string) healthySink) {
+			eachSink(t, func(t *testing.T, open func(string, conn.Options, ...string) healthySink) {
 				k := kafkatest.Cluster(t)
-				s := open(k.ListenAddrs()[0], Options{Patience: 200 * time.Millisecond, CreateTopics: CreateTopics{Partitions: 1}})
+				s := open(k.ListenAddrs()[0], conn.Options{ResponseTimeout: 200 * time.Millisecond, CreateTopics: conn.CreateTopics{Partitions: 1}})
 				fault := fault
 				fault.Err, fault.Count = kerr.UnknownServerError, -1
 				injected := k.Fault(fault)

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"context"
@@ -17,6 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -25,7 +28,7 @@ func TestSink_BufferMemoryBoundsUnacknowledgedRecords(t *testing.T) {
 	t.Parallel()
 	k := kafkatest.Cluster(t, kfake.SeedTopics(1, "stalled", "open"))
 	seed := k.ListenAddrs()[0]
-	s := open(t, parsed(t, kafkatest.Properties(seed, "buffer.memory", "1048576")), Options{})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(seed, "buffer.memory", "1048576")), conn.Options{})
 	require.Nil(t, kafkatest.Send(t, s, kafkatest.Record("open", "k", "v"))[0].Failure)
 	resume := kafkatest.Stall(k, "stalled")
 	big := make([]event.Record, 20)
@@ -37,7 +40,7 @@ func TestSink_BufferMemoryBoundsUnacknowledgedRecords(t *testing.T) {
 	require.Greater(t, s.Health().Bytes, int64(1<<20))
 	f := kafkatest.SendNow(t, s, kafkatest.Record("open", "k", "v"))[0].Failure
 	require.Equal(t, event.ClassUnavailable, f.Class)
-	require.Equal(t, CodeBufferFull, f.Code)
+	require.Equal(t, conn.CodeBufferFull, f.Code)
 	require.Contains(t, f.Text, "the limit is 1048576 (buffer.memory)")
 	resume()
 	late.Await(t, len(big))
@@ -49,7 +52,7 @@ func TestSink_OneRequestForAWrite(t *testing.T) {
 	t.Parallel()
 	k := kafkatest.Cluster(t, kfake.SeedTopics(6, "a", "b", "c"))
 	seed := k.ListenAddrs()[0]
-	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
 	var recs []event.Record
 	for i := range 600 {
 		recs = append(recs, kafkatest.Record(string(rune('a'+i%3)), fmt.Sprint(i), "v"))
@@ -75,7 +78,7 @@ func TestSink_CloseWhileOthersWrite(t *testing.T) {
 	t.Parallel()
 	for round := range 10 {
 		k := kafkatest.Cluster(t, kfake.SeedTopics(3, "t"))
-		s, err := NewSink(parsed(t, kafkatest.Properties(k.ListenAddrs()[0])), Options{Patience: 50 * time.Millisecond})
+		s, err := clustertest.Access(t, kafkatest.Properties(k.ListenAddrs()[0])).Flow(conn.Options{ResponseTimeout: 50 * time.Millisecond}, nil, 0)
 		require.NoError(t, err)
 		var closed atomic.Bool
 		var acked atomic.Int64
@@ -120,7 +123,7 @@ func TestSink_CompressesWithEachCodec(t *testing.T) {
 		if codec != "none" && codec != "snappy" {
 			props["compression."+codec+".level"] = "3"
 		}
-		s := open(t, parsed(t, props), Options{})
+		s := open(t, clustertest.Access(t, props), conn.Options{})
 		value := strings.Repeat("abc", 10_000)
 		for i, r := range kafkatest.Send(t, s, kafkatest.Record(topic, "k", value), kafkatest.Record(topic, "k", "")) {
 			require.Nil(t, r.Failure, i)
@@ -135,7 +138,7 @@ func TestSink_CompressesWithEachCodec(t *testing.T) {
 func TestSink_KeylessRecordsAvoidBusyPartitions(t *testing.T) {
 	t.Parallel()
 	k := kafkatest.Cluster(t, kfake.SeedTopics(3, "t"))
-	s := open(t, parsed(t, kafkatest.Properties(k.ListenAddrs()[0])), Options{Patience: time.Second})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(k.ListenAddrs()[0])), conn.Options{ResponseTimeout: time.Second})
 	lookUp(t, s, "t")
 	fault := k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "t", Partitions: []int32{1}, Err: kerr.NotEnoughReplicas, Count: -1})
 	late := kafkatest.Begin(t.Context(), s, event.Record{Topic: "t", Value: []byte("v"), Partition: new(int32(1))})
@@ -154,7 +157,7 @@ func TestSink_KeylessRecordsAvoidBusyPartitions(t *testing.T) {
 func TestSink_ReleasesAcknowledgedPayloads(t *testing.T) {
 	t.Parallel()
 	k := kafkatest.Cluster(t, kfake.SeedTopics(1, "stalled", "open"))
-	s := open(t, parsed(t, kafkatest.Properties(k.ListenAddrs()[0])), Options{})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(k.ListenAddrs()[0])), conn.Options{})
 	resume := kafkatest.Stall(k, "stalled")
 	value := make([]byte, 500_000)
 	held := weak.Make(&value[0])
@@ -173,7 +176,7 @@ func TestSink_ReleasesAcknowledgedPayloads(t *testing.T) {
 }
 
 // beginStalled stops waiting once the records are in flight, because Write allows a large one a long time.
-func beginStalled(t *testing.T, s *Sink, recs ...event.Record) *kafkatest.Write {
+func beginStalled(t *testing.T, s *cluster.Flow, recs ...event.Record) *kafkatest.Write {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

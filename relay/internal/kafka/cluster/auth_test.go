@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"crypto/tls"
@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -25,9 +27,9 @@ func TestSink_LogsInWithSCRAMAndPLAIN(t *testing.T) {
 	c := kafkatest.Cluster(t, kfake.EnableSASL(), kfake.SeedTopics(1, "t"), kfake.Superuser("SCRAM-SHA-256", "a", password),
 		kfake.Superuser("SCRAM-SHA-512", "b", password), kfake.Superuser("PLAIN", "c", password))
 	for user, mechanism := range map[string]string{"a": "SCRAM-SHA-256", "b": "SCRAM-SHA-512", "c": "PLAIN"} {
-		s := open(t, parsed(t, kafkatest.Properties(c.ListenAddrs()[0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", mechanism,
-			"sasl.username", user, "sasl.password", password)), Options{})
-		require.NoError(t, s.Ping(t.Context()), mechanism)
+		s := open(t, clustertest.Access(t, kafkatest.Properties(c.ListenAddrs()[0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", mechanism,
+			"sasl.username", user, "sasl.password", password)), conn.Options{})
+		require.NoError(t, s.Conn.Ping(t.Context()), mechanism)
 		require.Nil(t, kafkatest.Send(t, s, kafkatest.Record("t", "k", "v"))[0].Failure, mechanism)
 	}
 }
@@ -35,8 +37,8 @@ func TestSink_LogsInWithSCRAMAndPLAIN(t *testing.T) {
 // A failed login is not the fault of any record.
 func TestSink_HealthShowsARefusedLogin(t *testing.T) {
 	t.Parallel()
-	s := open(t, parsed(t, kafkatest.Properties(refusing(t), "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "SCRAM-SHA-256",
-		"sasl.username", "app", "sasl.password", "wrong")), Options{Patience: 300 * time.Millisecond})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(refusing(t), "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "SCRAM-SHA-256",
+		"sasl.username", "app", "sasl.password", "wrong")), conn.Options{ResponseTimeout: 300 * time.Millisecond})
 	f := kafkatest.Send(t, s, kafkatest.Record("t", "k", "v"))[0].Failure
 	require.NotNil(t, f)
 	require.Contains(t, []event.Class{event.ClassRelay, event.ClassUnavailable}, f.Class)
@@ -66,10 +68,10 @@ func TestSink_WritesOverTLSWithAClientCertificate(t *testing.T) {
 		"no name": {"ssl.truststore.certificates", kafkatest.CertPEM(ca.Cert), "ssl.keystore.location", store,
 			"ssl.endpoint.identification.algorithm", "", "ssl.enabled.protocols", "TLSv1.2"},
 	} {
-		cfg := parsed(t, kafkatest.Properties(seed, append(more, "security.protocol", "SSL")...))
-		require.Equal(t, "User:CN=relay", cfg.Principal(), name)
-		s := open(t, cfg, Options{})
-		require.NoError(t, s.Ping(t.Context()), name)
+		cfg := clustertest.Access(t, kafkatest.Properties(seed, append(more, "security.protocol", "SSL")...))
+		s := open(t, cfg, conn.Options{})
+		require.Equal(t, "User:CN=relay", s.Conn.Config.Principal(), name)
+		require.NoError(t, s.Conn.Ping(t.Context()), name)
 		require.Nil(t, kafkatest.Send(t, s, kafkatest.Record("t", "k", "v"))[0].Failure, name)
 	}
 }
@@ -79,11 +81,11 @@ func TestSink_ExplainsACertificateWithOnlyACommonName(t *testing.T) {
 	ca := kafkatest.NewAuthority(t)
 	seed := kafkatest.Cluster(t, kfake.TLS(ca.Server(t, x509.Certificate{Subject: pkix.Name{CommonName: "127.0.0.1"}, DNSNames: []string{}}))).ListenAddrs()[0]
 	props := kafkatest.Properties(seed, "security.protocol", "SSL", "ssl.ca.pem", kafkatest.CertPEM(ca.Cert))
-	err := open(t, parsed(t, props), Options{}).Ping(t.Context())
+	err := open(t, clustertest.Access(t, props), conn.Options{}).Conn.Ping(t.Context())
 	require.ErrorContains(t, err, "reissue the certificate with a SAN for 127.0.0.1")
 	require.ErrorContains(t, err, "ssl.endpoint.identification.algorithm to none")
 	props["ssl.endpoint.identification.algorithm"] = "none"
-	require.NoError(t, open(t, parsed(t, props), Options{}).Ping(t.Context()))
+	require.NoError(t, open(t, clustertest.Access(t, props), conn.Options{}).Conn.Ping(t.Context()))
 }
 
 func TestSink_LogsInWithMSKIAM(t *testing.T) {
@@ -104,10 +106,14 @@ func TestSink_LogsInWithMSKIAM(t *testing.T) {
 		return nil, nil, false
 	})
 	ping := func(options string) error {
-		cfg := parsed(t, kafkatest.Properties(broker.ListenAddrs()[0], "security.protocol", "SASL_SSL", "sasl.mechanism", "AWS_MSK_IAM",
+		cfg := clustertest.Access(t, kafkatest.Properties(broker.ListenAddrs()[0], "security.protocol", "SASL_SSL", "sasl.mechanism", "AWS_MSK_IAM",
 			"sasl.jaas.config", "software.amazon.msk.auth.iam.IAMLoginModule required "+options+";"))
-		cfg.Protocol = "SASL_PLAINTEXT" // Parse insists on TLS, which this broker lacks.
-		return open(t, cfg, Options{}).Ping(t.Context())
+		parsed, _, _ := cfg.Settings()
+		parsed.Protocol = "SASL_PLAINTEXT" // Parse insists on TLS, which this broker lacks.
+		c, err := conn.New(parsed, nil, conn.Options{})
+		require.NoError(t, err)
+		defer c.Close()
+		return c.Ping(t.Context())
 	}
 	require.NoError(t, ping(""))
 	err := ping(`awsProfileName="relay"`)

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"bytes"
@@ -19,7 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -52,28 +54,28 @@ func strictCluster(t *testing.T, limit int) (seed string, closes *atomic.Int32) 
 }
 
 type healthySink interface {
-	event.Sink
-	Health() Health
+	event.Writer
+	Health() conn.Health
 }
 
 // eachSink is eachDelivery with options and properties.
-func eachSink(t *testing.T, f func(t *testing.T, open func(seed string, o Options, more ...string) healthySink)) {
+func eachSink(t *testing.T, f func(t *testing.T, open func(seed string, o conn.Options, more ...string) healthySink)) {
 	t.Run("at-least-once", func(t *testing.T) {
 		t.Parallel()
-		f(t, func(seed string, o Options, more ...string) healthySink {
-			return open(t, parsed(t, kafkatest.Properties(seed, more...)), o)
+		f(t, func(seed string, o conn.Options, more ...string) healthySink {
+			return open(t, clustertest.Access(t, kafkatest.Properties(seed, more...)), o)
 		})
 	})
 	t.Run("exactly-once", func(t *testing.T) {
 		t.Parallel()
-		f(t, func(seed string, o Options, more ...string) healthySink {
+		f(t, func(seed string, o conn.Options, more ...string) healthySink {
 			return openTx(t, seed, newLanes(t, seed, 1), o, more...)
 		})
 	})
 }
 
 // sendAll resends what is unavailable, as the engine does, until all records are acknowledged.
-func sendAll(t *testing.T, s event.Sink, recs []event.Record) {
+func sendAll(t *testing.T, s event.Writer, recs []event.Record) {
 	t.Helper()
 	kafkatest.Until(t, "all records are acknowledged", func() bool {
 		results := kafkatest.Send(t, s, recs...)
@@ -108,10 +110,10 @@ func TestRequestsShrinkWhenTheBrokerClosesTheConnection(t *testing.T) {
 	for name, size := range map[string]int{"slightly too large": 2_000, "far too large": 14_000} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			eachSink(t, func(t *testing.T, open func(string, Options, ...string) healthySink) {
+			eachSink(t, func(t *testing.T, open func(string, conn.Options, ...string) healthySink) {
 				seed, closes := strictCluster(t, 1_046_528)
 				var log logLines
-				s := open(seed, Options{Logger: log.logger()})
+				s := open(seed, conn.Options{Logger: log.logger()})
 				sendAll(t, s, padded(0, 1, 1)) // The client now knows the partitions, and sends their batches together.
 				sent := 1
 				// A client that begins to send before it has buffered the whole write may stay below the limit.
@@ -143,7 +145,7 @@ func TestRequestsShrinkInLogOnlyMode(t *testing.T) {
 	t.Parallel()
 	seed, _ := strictCluster(t, 1_046_528)
 	g := newLanes(t, seed, 1)
-	require.NoError(t, g.Lead(t.Context(), openTx(t, seed, g, Options{}), func() {}, func(ctx context.Context, term cdc.Term) error {
+	require.NoError(t, g.Lead(t.Context(), openTx(t, seed, g, conn.Options{}).Transactions, func() {}, func(ctx context.Context, term cdc.Term) error {
 		for _, recs := range [][]event.Record{padded(0, 1, 1), padded(1, 41, 2000)} {
 			kafkatest.Until(t, "the records are committed", func() bool {
 				results, err := term.Commit(ctx, recs, make([]byte, 100_000))
@@ -172,9 +174,9 @@ func TestBatchesShrinkAfterRecordListTooLarge(t *testing.T) {
 
 func TestARecordThatClosesTheConnectionWaitsAndNamesTheSetting(t *testing.T) {
 	t.Parallel()
-	eachSink(t, func(t *testing.T, open func(string, Options, ...string) healthySink) {
+	eachSink(t, func(t *testing.T, open func(string, conn.Options, ...string) healthySink) {
 		seed, _ := strictCluster(t, 200_000)
-		s := open(seed, Options{Patience: time.Second}, "retry.backoff.ms", "10", "retry.backoff.max.ms", "50")
+		s := open(seed, conn.Options{ResponseTimeout: time.Second}, "retry.backoff.ms", "10", "retry.backoff.max.ms", "50")
 		large, small := kafkatest.Row("t", "a", strings.Repeat("x", 250_000), 0), kafkatest.Row("t", "b", "v", 0)
 		large.Partition, small.Partition = new(int32(0)), new(int32(1))
 		kafkatest.Until(t, "the cause is known", func() bool {

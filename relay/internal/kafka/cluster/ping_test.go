@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"context"
@@ -19,17 +19,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
 // ping expects Ping to fail, and returns its error.
-func ping(t *testing.T, opts Options, props map[string]string) *event.SetupError {
+func ping(t *testing.T, opts conn.Options, props map[string]string) *event.SetupError {
 	t.Helper()
 	if props["request.timeout.ms"] == "" {
 		props["request.timeout.ms"] = "5000"
 	}
-	s := open(t, parsed(t, props), opts)
-	err := s.Ping(t.Context())
+	s := open(t, clustertest.Access(t, props), opts)
+	err := s.Conn.Ping(t.Context())
 	require.Error(t, err)
 	setup := event.AsSetup(err)
 	require.NotNil(t, setup, "%v", err)
@@ -122,7 +124,7 @@ func TestSink_PingNamesWhatIsWrong(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			setup := ping(t, Options{}, kafkatest.Properties(c.seed, c.props...))
+			setup := ping(t, conn.Options{}, kafkatest.Properties(c.seed, c.props...))
 			require.Equal(t, c.kind, setup.Kind, "%v", setup)
 			for _, want := range c.says {
 				require.Contains(t, setup.Error(), want)
@@ -142,7 +144,7 @@ func TestSink_PingNamesAnAdvertisedAddressThatCannotBeUsed(t *testing.T) {
 		}
 		return nil, &net.OpError{Op: "dial", Net: network, Err: &net.DNSError{Err: "no such host", Name: "kafka", IsNotFound: true}}
 	}
-	setup := ping(t, Options{Dial: dial}, kafkatest.Properties("seed.example:9092"))
+	setup := ping(t, conn.Options{Dial: dial}, kafkatest.Properties("seed.example:9092"))
 	require.Equal(t, event.SetupUnreachable, setup.Kind)
 	require.Contains(t, setup.Error(), "the cluster is reachable at seed.example:9092, but advertises a broker address that cannot be used from this host: host name kafka cannot be resolved; set advertised.listeners")
 }
@@ -150,12 +152,12 @@ func TestSink_PingNamesAnAdvertisedAddressThatCannotBeUsed(t *testing.T) {
 func TestSink_PingWaitsForACluster(t *testing.T) {
 	t.Parallel()
 	seed := kafkatest.Cluster(t).ListenAddrs()[0]
-	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
-	require.NoError(t, s.Ping(t.Context()))
+	s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
+	require.NoError(t, s.Conn.Ping(t.Context()))
 	require.NoError(t, s.Health().Trouble)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.Error(t, s.Ping(ctx))
+	require.Error(t, s.Conn.Ping(ctx))
 }
 
 // cutConn closes during the second request, as a listener that requires SASL does.
@@ -185,7 +187,7 @@ func TestSink_PingRetriesAClosedConnection(t *testing.T) {
 	t.Parallel()
 	addr := kafkatest.Cluster(t).ListenAddrs()[0]
 	var dials atomic.Int32
-	s := open(t, parsed(t, map[string]string{"bootstrap.servers": addr}), Options{
+	s := open(t, clustertest.Access(t, map[string]string{"bootstrap.servers": addr}), conn.Options{
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
 			if err == nil && dials.Add(1) <= 2 {
@@ -194,6 +196,6 @@ func TestSink_PingRetriesAClosedConnection(t *testing.T) {
 			return conn, err
 		},
 	})
-	require.NoError(t, s.Ping(t.Context()))
+	require.NoError(t, s.Conn.Ping(t.Context()))
 	require.Greater(t, dials.Load(), int32(2), "the first connections were cut")
 }

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"bytes"
@@ -11,7 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -41,7 +43,7 @@ func TestSink_OversizeRecordFailsAlone(t *testing.T) {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()
 				topic := kafkatest.NewTopic(t, seed, 1, map[string]string{"max.message.bytes": "100000"})
-				s := open(t, parsed(t, kafkatest.Properties(seed, c.props...)), Options{})
+				s := open(t, clustertest.Access(t, kafkatest.Properties(seed, c.props...)), conn.Options{})
 				recs := make([]event.Record, 101)
 				for i := range recs {
 					recs[i] = kafkatest.Record(topic, fmt.Sprintf("k%d", i), "0123456789")
@@ -77,7 +79,7 @@ func TestSink_FollowsAChangedSizeLimit(t *testing.T) {
 	})
 }
 
-func limitsThatChange(t *testing.T, seed string, s event.Sink) {
+func limitsThatChange(t *testing.T, seed string, s event.Writer) {
 	topic := kafkatest.NewTopic(t, seed, 1, map[string]string{"max.message.bytes": "2000"})
 	big, small := strings.Repeat("x", 3000), strings.Repeat("y", 100)
 	results := kafkatest.Send(t, s, kafkatest.Record(topic, "K", big), kafkatest.Record(topic, "K", small), kafkatest.Record(topic, "L", small), kafkatest.Record(topic, "K", small))
@@ -132,7 +134,7 @@ func TestSink_IsolatesRejectedRecordsByBisection(t *testing.T) {
 			seed := k.ListenAddrs()[0]
 			topic := kafkatest.NewTopic(t, seed, 1, nil)
 			requests := kafkatest.RejectPoison(k)
-			s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
+			s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
 			recs := make([]event.Record, c.records)
 			poisoned := map[int]bool{}
 			for i := range recs {
@@ -214,13 +216,13 @@ func checkRejections(t *testing.T, open openSink, partitions int32, rounds int) 
 }
 
 // sendUntilDecided resends the records that were still suspects when a write ended.
-func sendUntilDecided(t *testing.T, s event.Sink, recs []event.Record) []event.Result {
+func sendUntilDecided(t *testing.T, s event.Writer, recs []event.Record) []event.Result {
 	results := kafkatest.Send(t, s, recs...)
 	for {
 		var open []int
 		var again []event.Record
 		for i, r := range results {
-			if r.Failure != nil && r.Failure.Code == CodeSuspect {
+			if r.Failure != nil && r.Failure.Code == conn.CodeSuspect {
 				open, again = append(open, i), append(again, recs[i])
 			}
 		}

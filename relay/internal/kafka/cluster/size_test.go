@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -28,7 +29,7 @@ func TestSink_RecordSizeIsTheBatchOnTheWire(t *testing.T) {
 	topic := kafkatest.NewTopic(t, seed, 1, map[string]string{"max.message.bytes": "10000000"})
 	sizes := make(chan int, 1)
 	watch(c, func(rt kmsg.ProduceRequestTopic) { sizes <- len(rt.Partitions[0].Records) })
-	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
 	lengths := rapid.OneOf(rapid.IntRange(0, 300), rapid.SampledFrom([]int{8_150, 8_190, 8_200, 1_048_500, 1_048_576, 2_097_200}))
 	rapid.Check(t, func(t *rapid.T) {
 		r := event.Record{Topic: topic, Key: blob(t, "key", lengths), Value: blob(t, "value", lengths)}
@@ -58,7 +59,7 @@ func TestSink_BatchesStayWithinTheTopicsLimit(t *testing.T) {
 	watch(c, func(rt kmsg.ProduceRequestTopic) {
 		largest.Store(max(largest.Load(), int64(len(rt.Partitions[0].Records))))
 	})
-	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
 	recs := make([]event.Record, 3000)
 	for i := range recs {
 		recs[i] = kafkatest.Record(topic, "k", strings.Repeat("v", i%200))
@@ -98,9 +99,9 @@ func TestMaxRequestSize_ARecordAtTheLimitIsSentAlone(t *testing.T) {
 		require.Equal(t, size, recordsize.BatchOverhead+recordsize.Of(&r))
 		return r
 	}
-	o := Options{Patience: 10 * time.Second}
-	for _, s := range []event.Sink{
-		open(t, parsed(t, kafkatest.Properties(seed, "max.request.size", "2000")), o),
+	o := conn.Options{ResponseTimeout: 10 * time.Second}
+	for _, s := range []event.Writer{
+		open(t, clustertest.Access(t, kafkatest.Properties(seed, "max.request.size", "2000")), o),
 		openTx(t, seed, newLanes(t, seed, 1), o, "max.request.size", "2000"),
 	} {
 		recs := []event.Record{sized("a", 300), sized("a", limit), sized("a", 300), sized("b", limit-40), sized("c", limit)}
@@ -128,9 +129,9 @@ func TestSink_LeavesAnUnknownLimitToTheBroker(t *testing.T) {
 	topic := kafkatest.NewTopic(t, seed, 1, map[string]string{"max.message.bytes": "3000000"})
 	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Err: kerr.BrokerNotAvailable, Count: -1})
 	big := strings.Repeat("x", 2_000_000)
-	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
 	require.Nil(t, kafkatest.Send(t, s, kafkatest.Record(topic, "k", big))[0].Failure)
-	tx := openTx(t, seed, newLanes(t, seed, 1), Options{})
+	tx := openTx(t, seed, newLanes(t, seed, 1), conn.Options{})
 	results := kafkatest.SendNow(t, tx, kafkatest.Row(topic, "k", big, 0), kafkatest.Row(topic, "k", "small", 0))
 	kafkatest.Mark(kafkatest.RequireAcked(t, results))
 }
@@ -139,9 +140,9 @@ func TestMaxRequestSize_LeavesRoomForALongLogin(t *testing.T) {
 	t.Parallel()
 	token := strings.Repeat("x", 8000)
 	k := kafkatest.Cluster(t, kfake.EnableSASL(), kfake.SeedTopics(1, "t"), kfake.Superuser("PLAIN", "a", token))
-	s := open(t, parsed(t, kafkatest.Properties(k.ListenAddrs()[0], "max.request.size", "2000", "security.protocol", "SASL_PLAINTEXT",
-		"sasl.mechanism", "PLAIN", "sasl.username", "a", "sasl.password", token)), Options{})
-	require.NoError(t, s.Ping(t.Context()))
+	s := open(t, clustertest.Access(t, kafkatest.Properties(k.ListenAddrs()[0], "max.request.size", "2000", "security.protocol", "SASL_PLAINTEXT",
+		"sasl.mechanism", "PLAIN", "sasl.username", "a", "sasl.password", token)), conn.Options{})
+	require.NoError(t, s.Conn.Ping(t.Context()))
 	results := kafkatest.Send(t, s, kafkatest.Record("t", "a", "v"), kafkatest.Record("t", "b", token))
 	require.Nil(t, results[0].Failure)
 	require.Contains(t, results[1].Failure.Text, "max.request.size")

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"crypto/rand"
@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -37,8 +39,8 @@ func TestSink_RecordAboveTheSegmentSizeFailsAloneAndNamesTheSetting(t *testing.T
 func TestGroup_ExplainsTheRefusalsOfARealCoordinator(t *testing.T) {
 	t.Parallel()
 	seed := kafkatest.RealBroker(t)
-	o := GroupOptions{Name: kafkatest.GroupName(), Relay: "a", Table: "t", Lanes: 2, Flows: 1}
-	control, cfg := o.Name+".postrider", parsed(t, kafkatest.Properties(seed))
+	o := control.Options{Outbox: kafkatest.GroupName(), Relay: "a", Table: "t", Lanes: 2, Flows: 1}
+	control, cfg := o.Outbox+".postrider", clustertest.Access(t, kafkatest.Properties(seed))
 	kafkatest.CreateTopic(t, seed, control, o.Lanes, map[string]string{"cleanup.policy": "compact"})
 
 	endless := o

@@ -1,10 +1,12 @@
-package kafka
+package cluster_test
 
 import (
 	"testing"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
@@ -25,8 +27,8 @@ func TestSink_ConformanceReal(t *testing.T) {
 
 func harness(seed string) relaytest.SinkHarness {
 	h := kafkatest.Harness(seed)
-	h.Open = func(t *testing.T, wait time.Duration) event.Sink {
-		return open(t, parsed(t, kafkatest.Properties(seed)), Options{Patience: wait})
+	h.Open = func(t *testing.T, wait time.Duration) event.Writer {
+		return open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{ResponseTimeout: wait})
 	}
 	return h
 }

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"regexp"
@@ -15,6 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -49,8 +52,8 @@ func TestSink_ForbiddenTopicWaitsForItsACL(t *testing.T) {
 	t.Parallel()
 	k, props := guarded(t)
 	seed := k.ListenAddrs()[0]
-	s := open(t, parsed(t, props), Options{})
-	require.NoError(t, s.Ping(t.Context()))
+	s := open(t, clustertest.Access(t, props), conn.Options{})
+	require.NoError(t, s.Conn.Ping(t.Context()))
 	for _, forbidden := range []string{"payments", "hidden"} {
 		for range 2 {
 			results := kafkatest.Send(t, s, kafkatest.Record("orders.a", "k", "v"), kafkatest.Record(forbidden, "k", "v"), kafkatest.Record("orders.b", "k", "v"), kafkatest.Record(forbidden, "k", "w"))
@@ -76,8 +79,8 @@ func TestSink_ForbiddenProducerWaitsForItsACL(t *testing.T) {
 	t.Parallel()
 	k, props := guarded(t)
 	refused := k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ClusterAuthorizationFailed, TopLevel: true, Count: -1})
-	s := open(t, parsed(t, props), Options{})
-	setup := event.AsSetup(s.Ping(t.Context()))
+	s := open(t, clustertest.Access(t, props), conn.Options{})
+	setup := event.AsSetup(s.Conn.Ping(t.Context()))
 	require.NotNil(t, setup)
 	require.Equal(t, event.SetupPermission, setup.Kind)
 	require.Contains(t, setup.Error(), "User:app is not authorized to use an idempotent producer (CLUSTER_AUTHORIZATION_FAILED)")
@@ -100,8 +103,8 @@ func TestSink_ForbiddenProducerWaitsForItsACL(t *testing.T) {
 func TestSink_AssumesDefaultsWithoutTheDescribeConfigsACL(t *testing.T) {
 	t.Parallel()
 	k, props := guarded(t)
-	s := open(t, parsed(t, props), Options{})
-	findings := s.CheckTopics(t.Context(), []string{"orders.a", "hidden", "orders.missing"})
+	s := open(t, clustertest.Access(t, props), conn.Options{})
+	findings := s.Topics.Check(t.Context(), []string{"orders.a", "hidden", "orders.missing"})
 	text := ""
 	for _, f := range findings {
 		text += f.String() + "\n"
@@ -141,9 +144,9 @@ func TestGroup_NamesAMissingACL(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			k := kafkatest.Cluster(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "admin", "admin"), kfake.User("PLAIN", "app", "app", c.acls...))
-			cfg := parsed(t, kafkatest.Properties(k.ListenAddrs()[0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN",
+			cfg := clustertest.Access(t, kafkatest.Properties(k.ListenAddrs()[0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN",
 				"sasl.jaas.config", `org.apache.kafka.common.security.plain.PlainLoginModule required username="app" password="app";`))
-			setup := refusal(t, cfg, GroupOptions{Name: "shop", Relay: "a", Table: "t", Lanes: 2, Flows: c.flows})
+			setup := refusal(t, cfg, control.Options{Outbox: "shop", Relay: "a", Table: "t", Lanes: 2, Flows: c.flows})
 			require.Equal(t, event.SetupPermission, setup.Kind)
 			for _, w := range c.want {
 				require.Contains(t, setup.Error(), w)
@@ -162,7 +165,7 @@ func TestGroup_SuggestedACLsSuffice(t *testing.T) {
 				kfake.User("PLAIN", "app", "app"), kfake.SeedTopics(1, "orders"))
 			seed := k.ListenAddrs()[0]
 			user := []string{"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "app", "sasl.password", "app"}
-			o := GroupOptions{Name: "shop", Lanes: 2, Table: "t", Flows: flows}
+			o := control.Options{Outbox: "shop", Lanes: 2, Table: "t", Flows: flows}
 			var granted []string
 			apply := func(hint string) {
 				require.NotContains(t, granted, hint, "it was carried out and did not help")
@@ -172,16 +175,18 @@ func TestGroup_SuggestedACLsSuffice(t *testing.T) {
 			all := kafkatest.NewOwners()
 			var r *running
 			for {
-				r = startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{}, user...)
+				r = startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), conn.Options{}, user...)
 				if err := r.RefusedOr(t, func() bool { return r.owns(0) && r.owns(1) }); err == nil {
 					break
 				} else {
 					apply(event.AsSetup(err).Fix)
 				}
 			}
-			sinks := map[int]func() event.Sink{
-				0: func() event.Sink { return open(t, parsed(t, kafkatest.Properties(seed, user...)), Options{}) },
-				1: func() event.Sink { return openTx(t, seed, r, Options{}, user...) },
+			sinks := map[int]func() event.Writer{
+				0: func() event.Writer {
+					return open(t, clustertest.Access(t, kafkatest.Properties(seed, user...)), conn.Options{})
+				},
+				1: func() event.Writer { return openTx(t, seed, r, conn.Options{}, user...) },
 			}
 			for {
 				result := kafkatest.SendNow(t, sinks[flows](), kafkatest.Row("orders", "k", "v", 1))[0]

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"fmt"
@@ -13,6 +13,10 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/source/lineage"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -24,12 +28,15 @@ func without(keys ...kmsg.Key) kfake.Opt {
 	return kfake.MaxVersions(versions)
 }
 
-func reset(t *testing.T, seed string, o GroupOptions, opts Options) error {
+func reset(t *testing.T, seed string, o control.Options, opts conn.Options) error {
 	t.Helper()
-	g, err := NewGroup(parsed(t, kafkatest.Properties(seed)), opts, o)
-	require.NoError(t, err)
-	defer func() { _ = g.Close(t.Context()) }()
-	return g.Reset(t.Context(), false, func(GroupState) error { return nil })
+	g := clustertest.Group(t, clustertest.Access(t, kafkatest.Properties(seed)), opts, o, nil)
+	t.Cleanup(g.Close)
+	survey, err := g.Guard.Survey(t.Context(), lineage.Confirm, false)
+	if err != nil {
+		return err
+	}
+	return g.Guard.Rebind(t.Context(), survey)
 }
 
 func TestReset_WorksWithoutListTransactions(t *testing.T) {
@@ -44,17 +51,17 @@ func TestReset_WorksWithoutListTransactions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			seed := kafkatest.Cluster(t, c.versions).ListenAddrs()[0]
-			o := GroupOptions{Name: "shop", Table: "old", Flows: c.flows}
+			o := control.Options{Outbox: "shop", Table: "old", Flows: c.flows}
 			for _, o.Lanes = range []int32{2, 3, 1} {
 				var resetLog, relayLog logLines
 				o.Table = fmt.Sprint("table ", o.Lanes)
-				require.NoError(t, reset(t, seed, o, Options{Logger: resetLog.logger()}))
+				require.NoError(t, reset(t, seed, o, conn.Options{Logger: resetLog.logger()}))
 				require.Len(t, resetLog.with("ListTransactions"), 1)
 
 				all := kafkatest.NewOwners()
-				g := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{Logger: relayLog.logger()})
+				g := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), conn.Options{Logger: relayLog.logger()})
 				require.NoError(t, g.RefusedOr(t, func() bool { return all.Count("a") == int(o.Lanes) }))
-				require.NoError(t, g.group.Topic().FenceDeparted(t.Context()))
+				require.NoError(t, g.Topic().FenceDeparted(t.Context()))
 				require.NoError(t, g.Stop(t))
 				require.Len(t, relayLog.with("ListTransactions"), 1)
 			}
@@ -66,7 +73,7 @@ func TestReset_FailsIfTransactionsCanBeListedButAreNot(t *testing.T) {
 	t.Parallel()
 	k := kafkatest.Cluster(t)
 	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListTransactions}, Err: kerr.UnknownServerError, TopLevel: true, Count: -1})
-	require.ErrorContains(t, reset(t, k.ListenAddrs()[0], GroupOptions{Name: "shop", Table: "t", Lanes: 1}, Options{}), "list the transactions")
+	require.ErrorContains(t, reset(t, k.ListenAddrs()[0], control.Options{Outbox: "shop", Table: "t", Lanes: 1}, conn.Options{}), "list the transactions")
 }
 
 func TestReset_NamesAChangeThatTheBrokersCannotMake(t *testing.T) {
@@ -74,7 +81,7 @@ func TestReset_NamesAChangeThatTheBrokersCannotMake(t *testing.T) {
 	seed := kafkatest.Cluster(t, without(kmsg.CreatePartitions, kmsg.DeleteTopics, kmsg.IncrementalAlterConfigs)).ListenAddrs()[0]
 	kafkatest.CreateTopic(t, seed, "shop.postrider", 2, nil)
 	for lanes, want := range map[int32][]string{1: {"DeleteTopics", "delete it"}, 2: {"IncrementalAlterConfigs", "cleanup.policy=compact"}, 3: {"CreatePartitions", "3 partitions"}} {
-		setup := event.AsSetup(reset(t, seed, GroupOptions{Name: "shop", Table: "t", Lanes: lanes}, Options{}))
+		setup := event.AsSetup(reset(t, seed, control.Options{Outbox: "shop", Table: "t", Lanes: lanes}, conn.Options{}))
 		require.NotNil(t, setup)
 		require.Contains(t, setup.Reason, want[0])
 		require.Contains(t, setup.Fix, want[1])
@@ -94,21 +101,20 @@ func TestUncheckedCompactionIsReportedOnce(t *testing.T) {
 			k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Err: kerr.TopicAuthorizationFailed, Count: -1})
 			seed := k.ListenAddrs()[0]
 			var log logLines
-			all, o := kafkatest.NewOwners(), GroupOptions{Name: "shop", Table: "t", Lanes: 1}
-			g := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{Logger: log.logger()})
+			all, o := kafkatest.NewOwners(), control.Options{Outbox: "shop", Table: "t", Lanes: 1}
+			g := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), conn.Options{Logger: log.logger()})
 			require.NoError(t, g.RefusedOr(t, func() bool { return all.Count("a") == 1 }))
-			for _, f := range open(t, parsed(t, kafkatest.Properties(seed)), Options{}).CheckTopics(t.Context(), []string{"orders"}) {
+			for _, f := range open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{}).Topics.Check(t.Context(), []string{"orders"}) {
 				require.True(t, f.Minor, "%s", f)
 			}
-			require.NoError(t, g.group.Topic().Prepare(t.Context()))
+			require.NoError(t, g.Topic().Prepare(t.Context()))
 			warnings := log.with("level=WARN")
 			require.Len(t, warnings, 1)
 
-			doctor, err := NewGroup(parsed(t, kafkatest.Properties(seed)), Options{}, o)
-			require.NoError(t, err)
-			defer func() { _ = doctor.Close(t.Context()) }()
+			doctor := clustertest.Group(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{}, o, nil)
+			t.Cleanup(doctor.Close)
 			r := preflight.NewReport()
-			doctor.Preflight(t.Context(), r, nil)
+			doctor.Topic().Preflight(t.Context(), r, nil, doctor.Guard.Check)
 			require.Empty(t, r.Findings)
 			require.Len(t, r.Skipped, 1)
 			require.Equal(t, "kafka.control-topic", r.Skipped[0].ID)

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"context"
@@ -13,11 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
 // offer resends unsent records in order until all are acknowledged, as the engine does. It fails if one is rejected.
-func offer(t *testing.T, s *Sink, recs []event.Record) {
+func offer(t *testing.T, s *cluster.Flow, recs []event.Record) {
 	t.Helper()
 	deadline := time.Now().Add(kafkatest.HangLimit)
 	for len(recs) > 0 {
@@ -50,8 +53,8 @@ func TestSink_OutageCostsNoAttempt(t *testing.T) {
 				t.Parallel()
 				topic := kafkatest.NewTopic(t, seed, 4, nil)
 				wire := kafkatest.NewLink()
-				s := open(t, parsed(t, kafkatest.Properties(seed, "request.timeout.ms", "2000", "socket.connection.setup.timeout.ms", "500")),
-					Options{Dial: wire.Dial, Patience: 200 * time.Millisecond})
+				s := open(t, clustertest.Access(t, kafkatest.Properties(seed, "request.timeout.ms", "2000", "socket.connection.setup.timeout.ms", "500")),
+					conn.Options{Dial: wire.Dial, ResponseTimeout: 200 * time.Millisecond})
 				const keys, each = 10, 60
 				stopped := make(chan struct{})
 				go func() {
@@ -93,7 +96,7 @@ func TestSink_WaitingRecordsGoOutWhenTheClusterReturns(t *testing.T) {
 	kafkatest.EachBroker(t, func(t *testing.T, seed string) {
 		topic := kafkatest.NewTopic(t, seed, 1, nil)
 		wire := kafkatest.NewLink()
-		s := open(t, parsed(t, kafkatest.Properties(seed)), Options{Dial: wire.Dial, Patience: 200 * time.Millisecond})
+		s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{Dial: wire.Dial, ResponseTimeout: 200 * time.Millisecond})
 		kafkatest.Until(t, "the topic is looked up in time", func() bool { return kafkatest.Send(t, s, kafkatest.Record(topic, "k", "0"))[0].Failure == nil })
 		kafkatest.Until(t, "the partition is free", func() bool { return s.Health().Unanswered == 0 })
 		wire.Set(kafkatest.LinkCut, "")
@@ -121,10 +124,10 @@ func TestSink_ReportsNothingAsSentWhileTheClusterIsDown(t *testing.T) {
 		topic := kafkatest.NewTopic(t, seed, 2, nil)
 		wire := kafkatest.NewLink()
 		wire.Set(kafkatest.LinkCut, "")
-		cfg := parsed(t, kafkatest.Properties(seed))
-		first, err := NewSink(cfg, Options{Dial: wire.Dial, Patience: 100 * time.Millisecond})
+		cfg := clustertest.Access(t, kafkatest.Properties(seed))
+		first, err := cfg.Flow(conn.Options{Dial: wire.Dial, ResponseTimeout: 100 * time.Millisecond}, nil, 0)
 		require.NoError(t, err)
-		setup := event.AsSetup(first.Ping(t.Context()))
+		setup := event.AsSetup(first.Conn.Ping(t.Context()))
 		require.Equal(t, event.SetupUnreachable, setup.Kind)
 		recs := []event.Record{kafkatest.Record(topic, "a", "0"), kafkatest.Record(topic, "a", "1"), kafkatest.Record(topic, "b", "0"), kafkatest.Record(topic, "b", "1")}
 		for range 3 {
@@ -132,7 +135,7 @@ func TestSink_ReportsNothingAsSentWhileTheClusterIsDown(t *testing.T) {
 			for i := range recs {
 				if f := p.Result(i).Failure; f != nil {
 					require.Equal(t, event.ClassUnavailable, f.Class)
-					require.Equal(t, CodeUnreachable, f.Code)
+					require.Equal(t, conn.CodeUnreachable, f.Code)
 				} else {
 					require.Zero(t, p.Result(i).Receipt)
 				}
@@ -144,7 +147,7 @@ func TestSink_ReportsNothingAsSentWhileTheClusterIsDown(t *testing.T) {
 		for _, held := range kafkatest.ReadAll(t, seed, topic) {
 			require.Empty(t, held)
 		}
-		second := open(t, cfg, Options{})
+		second := open(t, cfg, conn.Options{})
 		for _, r := range kafkatest.Send(t, second, recs...) {
 			require.Nil(t, r.Failure)
 		}
@@ -165,9 +168,9 @@ func TestSink_UnresponsiveLeaderDoesNotStopOtherTopics(t *testing.T) {
 	seed := k.ListenAddrs()[0]
 	const relays, writes, patience = 2, 40, 500 * time.Millisecond
 	wire := kafkatest.NewLink()
-	var sinks []*Sink
+	var sinks []*cluster.Flow
 	for i := range relays {
-		s := open(t, parsed(t, kafkatest.Properties(seed)), Options{Dial: wire.Dial, Patience: patience})
+		s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{Dial: wire.Dial, ResponseTimeout: patience})
 		lookUp(t, s, "t1", "t2")
 		require.Nil(t, kafkatest.Send(t, s, kafkatest.Record("t1", fmt.Sprint("r", i), "0"))[0].Failure)
 		require.Nil(t, kafkatest.Send(t, s, kafkatest.Record("t2", fmt.Sprint("r", i), "0"))[0].Failure)
@@ -212,7 +215,7 @@ func TestSink_RecoversWhenTheBrokerForgetsTheProducer(t *testing.T) {
 			k := kafkatest.Cluster(t)
 			seed := k.ListenAddrs()[0]
 			topic := kafkatest.NewTopic(t, seed, 2, nil)
-			s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
+			s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
 			const keys, each = 6, 30
 			for n := range each {
 				if n%5 == 4 {
@@ -235,7 +238,7 @@ func TestSink_ContinuesAfterItsRecordsAreDeleted(t *testing.T) {
 	t.Parallel()
 	kafkatest.EachBroker(t, func(t *testing.T, seed string) {
 		topic := kafkatest.NewTopic(t, seed, 1, nil)
-		s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
+		s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
 		adm := kafkatest.Admin(t, seed)
 		for n := range 3 {
 			require.Nil(t, kafkatest.Send(t, s, kafkatest.Record(topic, "k", fmt.Sprint(n)))[0].Failure)

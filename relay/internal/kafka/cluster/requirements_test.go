@@ -1,7 +1,6 @@
-package kafka
+package cluster_test
 
 import (
-	"context"
 	"fmt"
 	"testing"
 
@@ -15,7 +14,9 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -23,11 +24,11 @@ func TestGroup_RefusesAnotherTable(t *testing.T) {
 	t.Parallel()
 	seed := kafkatest.Cluster(t).ListenAddrs()[0]
 	all := kafkatest.NewOwners()
-	o := GroupOptions{Name: "shop", Table: "postgres://db/app outbox_events", Lanes: 2}
-	startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{})
+	o := control.Options{Outbox: "shop", Table: "postgres://db/app outbox_events", Lanes: 2}
+	startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), conn.Options{})
 	kafkatest.Until(t, "owned", func() bool { return all.Count("a") == 2 })
 	o.Table = "mysql://other/x outbox_event"
-	err := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "b"), Options{}).Refusal(t)
+	err := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "b"), conn.Options{}).Refusal(t)
 	for _, want := range []string{"outbox.name shop", "postgres://db/app outbox_events", o.Table, "a unique outbox.name"} {
 		require.ErrorContains(t, err, want)
 	}
@@ -38,12 +39,12 @@ func TestGroup_AcceptsAMovedTableAfterAnOffsetReset(t *testing.T) {
 	t.Parallel()
 	seed := kafkatest.Cluster(t).ListenAddrs()[0]
 	all := kafkatest.NewOwners()
-	o := GroupOptions{Name: "shop", Table: "PostgreSQL 1, outbox_events", Lanes: 2}
-	before := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{})
+	o := control.Options{Outbox: "shop", Table: "PostgreSQL 1, outbox_events", Lanes: 2}
+	before := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), conn.Options{})
 	kafkatest.Until(t, "owned", func() bool { return all.Count("a") == 2 })
 	require.NoError(t, before.Stop(t))
 	o.Table = "PostgreSQL 2, outbox_events"
-	refused := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "b"), Options{})
+	refused := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "b"), conn.Options{})
 	err := refused.Wait(t)
 	require.ErrorContains(t, err, "an upgrade")
 	require.ErrorContains(t, err, "postrider lanes reset")
@@ -55,7 +56,7 @@ func TestGroup_AcceptsAMovedTableAfterAnOffsetReset(t *testing.T) {
 	earliest.Add(kadm.Offset{Topic: "shop.postrider", Partition: 0, LeaderEpoch: -1})
 	earliest.Add(kadm.Offset{Topic: "shop.postrider", Partition: 1, LeaderEpoch: -1})
 	require.NoError(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), "shop.postrider", earliest))
-	startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "c"), Options{})
+	startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "c"), conn.Options{})
 	kafkatest.Until(t, "owned", func() bool { return all.Count("c") == 2 })
 }
 
@@ -112,7 +113,7 @@ func TestGroup_RefusesAnUnsuitableCluster(t *testing.T) {
 				c.before(t, k)
 			}
 			seed := k.ListenAddrs()[0]
-			setup := refusal(t, parsed(t, kafkatest.Properties(seed, c.props...)), GroupOptions{Name: "shop", Relay: "a", Table: "t", Lanes: 2, Flows: 1})
+			setup := refusal(t, clustertest.Access(t, kafkatest.Properties(seed, c.props...)), control.Options{Outbox: "shop", Relay: "a", Table: "t", Lanes: 2, Flows: 1})
 			require.Equal(t, c.want, setup.Error())
 			require.Equal(t, c.kind, setup.Kind)
 		})
@@ -124,10 +125,9 @@ func TestPreflight_ReportsDisabledPartitionVerification(t *testing.T) {
 	for value, findings := range map[string]int{"true": 0, "false": 1} {
 		k := kafkatest.Cluster(t, kfake.MaxVersions(kversion.V3_9_0()), kfake.BrokerConfigs(map[string]string{"transaction.partition.verification.enable": value}))
 		r := preflight.NewReport()
-		g, err := NewGroup(parsed(t, kafkatest.Properties(k.ListenAddrs()[0])), Options{}, GroupOptions{Name: "shop", Table: "t", Lanes: 1, Flows: 1})
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = g.Close(context.Background()) })
-		g.Preflight(t.Context(), r, nil)
+		g := clustertest.Group(t, clustertest.Access(t, kafkatest.Properties(k.ListenAddrs()[0])), conn.Options{}, control.Options{Outbox: "shop", Table: "t", Lanes: 1, Flows: 1}, nil)
+		t.Cleanup(g.Close)
+		g.Topic().Preflight(t.Context(), r, nil, g.Guard.Check)
 		require.Len(t, r.Findings, findings)
 		require.Contains(t, fmt.Sprint(r.Notes), "transaction protocol v1")
 	}
@@ -139,6 +139,6 @@ func TestGroup_UsesTheConfiguredTransactionTimeout(t *testing.T) {
 	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.InvalidTransactionTimeout, Count: -1,
 		When: func(r kmsg.Request) bool { return r.(*kmsg.InitProducerIDRequest).TransactionTimeoutMillis > 14_000 }})
 	all := kafkatest.NewOwners()
-	startGroup(t, k.ListenAddrs()[0], GroupOptions{Name: "shop", Table: "t", Lanes: 1, Flows: 1}, kafkatest.NewKeeper(t, all, "a"), Options{}, "transaction.timeout.ms", "14000")
+	startGroup(t, k.ListenAddrs()[0], control.Options{Outbox: "shop", Table: "t", Lanes: 1, Flows: 1}, kafkatest.NewKeeper(t, all, "a"), conn.Options{}, "transaction.timeout.ms", "14000")
 	kafkatest.Until(t, "a owns the lane, although the default timeout is rejected", func() bool { return all.Count("a") == 1 })
 }

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -15,9 +16,9 @@ func TestWriteCheckpoint_IsIndependentOfTheLimitOnProgressRecords(t *testing.T) 
 	t.Parallel()
 	seed := kafkatest.Cluster(t, kfake.SeedTopics(1, "shop.postrider")).ListenAddrs()[0]
 	for requestSize, size := range map[string]int{"100000": 10, "1000000": progress.MaxRecord + 1} {
-		cfg, want := parsed(t, kafkatest.Properties(seed, "max.request.size", requestSize)), bytes.Repeat([]byte("x"), size)
-		require.NoError(t, WriteCheckpoint(t.Context(), cfg, Options{}, "shop", want))
-		got, err := ReadCheckpoint(t.Context(), cfg, Options{}, "shop")
+		cfg, want := clustertest.Access(t, kafkatest.Properties(seed, "max.request.size", requestSize)), bytes.Repeat([]byte("x"), size)
+		require.NoError(t, clustertest.Topic(t, cfg, "shop").WriteCheckpoint(t.Context(), want))
+		got, err := clustertest.Topic(t, cfg, "shop").ReadCheckpoint(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}

@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"context"
@@ -15,6 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -36,8 +39,8 @@ func storm(t *testing.T, seed uint64) {
 	k := kafkatest.Cluster(t, kfake.NumBrokers(3), kfake.SeedTopics(4, "s1", "s2"))
 	bootstrap := k.ListenAddrs()[0]
 	wire := kafkatest.NewLink()
-	s := open(t, parsed(t, kafkatest.Properties(bootstrap, "request.timeout.ms", "1000", "socket.connection.setup.timeout.ms", "300", "retry.backoff.max.ms", "200")),
-		Options{Dial: wire.Dial, Patience: 100 * time.Millisecond})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(bootstrap, "request.timeout.ms", "1000", "socket.connection.setup.timeout.ms", "300", "retry.backoff.max.ms", "200")),
+		conn.Options{Dial: wire.Dial, ResponseTimeout: 100 * time.Millisecond})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	forgetful := seed%2 == 0 // A broker that forgets the producer cannot detect a repeated record.
@@ -110,7 +113,7 @@ type stormKey struct {
 
 type stormWriter struct {
 	t       *testing.T
-	s       *Sink
+	s       *cluster.Flow
 	random  *rand.Rand
 	keys    []*stormKey
 	numbers int

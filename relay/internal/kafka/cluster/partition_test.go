@@ -1,4 +1,4 @@
-package kafka
+package cluster_test
 
 import (
 	"testing"
@@ -6,6 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -37,7 +39,7 @@ func TestSink_KeylessRecordsShareBatches(t *testing.T) {
 	t.Parallel()
 	seed := kafkatest.Cluster(t).ListenAddrs()[0]
 	topic := kafkatest.NewTopic(t, seed, 12, nil)
-	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
+	s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{})
 	recs := make([]event.Record, 100)
 	for i := range recs {
 		recs[i] = event.Record{Topic: topic, Value: make([]byte, 1000)}
