@@ -2,24 +2,12 @@ package app
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"maps"
-	"os"
-	"runtime/debug"
-	"slices"
-	"sync/atomic"
+	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/kafka/cluster"
-	"github.com/postrider/postrider/relay/internal/ops/roster"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
-	"github.com/postrider/postrider/relay/internal/source/store"
-	"github.com/postrider/postrider/relay/internal/text/advice"
+	"github.com/postrider/postrider/relay/internal/run"
 )
 
 // EmbedOptions configures a relay that runs inside a service. Settings or File must set database.url and
@@ -36,142 +24,48 @@ type EmbedOptions struct {
 	Registerer prometheus.Registerer
 }
 
-// Embedded is a relay inside a service. Unlike [Run], it leaves the garbage collector alone, and opens no
-// listener unless http.listen is set. Create one with [Embed].
-type Embedded struct {
-	options    Options
-	wake       wakeups
-	woken      atomic.Bool
-	host       *host
-	running    atomic.Bool
-	supervisor atomic.Pointer[supervisor] // while it runs an outboxes list
-}
+// Embedded is a relay inside a service. It leaves the garbage collector alone, and opens no listener unless
+// http.listen is set. Create one with [Embed].
+type Embedded struct{ relay *run.Embedded }
 
-// Embed validates the configuration and returns a relay that has not connected yet. All invalid settings are
-// reported together, as [config.Problems].
+// Embed validates the configuration and returns a relay that has not connected yet. Its error lists all
+// invalid settings.
 func Embed(o EmbedOptions) (*Embedded, error) {
-	var flags []config.Flag
-	for _, key := range slices.Sorted(maps.Keys(o.Settings)) { // a section sorts before the keys that refine it
-		flags = append(flags, config.Flag{Name: "Settings", Key: key, Value: o.Settings[key]})
-	}
-	host, _ := os.Hostname() // only the default of relay.name
-	loaded, err := config.Load(config.Options{
-		File: o.File, Flags: flags, Hostname: host,
-		CheckKafka: cluster.Check,
-	})
+	relay, err := run.Embed(run.EmbedOptions(o))
 	if err != nil {
 		return nil, err
 	}
-	if _, set := loaded.Origins["http.listen"]; !set {
-		loaded.HTTP.Listen = config.Off
-	}
-	outboxes := roster.Settings(loaded)
-	for _, l := range outboxes {
-		// The remedy of config.Options.Require is an environment variable, which Embed does not read.
-		if err := roster.Require(l, "in EmbedOptions.Settings", "database.url", "kafka.bootstrap.servers"); err != nil {
-			return nil, err
-		}
-		if problems := store.DriverProblems(l); len(problems) > 0 {
-			return nil, problems
-		}
-	}
-	if problems := append(encoder.FileProblems(outboxes), consoleProblems(loaded)...); len(problems) > 0 {
-		return nil, problems
-	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
-	for _, notice := range loaded.Notices {
-		o.Logger.Info("configuration notice", "notice", notice)
-	}
-	in := embeddedInvocation(o.File, flags, loaded)
-	options := Options{Config: &loaded.Config, Logger: in.Logger(o.Logger), Version: moduleVersion()}
-	return &Embedded{
-		options: options,
-		host:    newHost(options, in, o.Registerer),
-		wake:    make(wakeups, 1),
-	}, nil
+	return &Embedded{relay}, nil
 }
 
 // Run relays until ctx is canceled, then drains in-flight events and returns nil. It waits out database and
 // Kafka outages and, once it has worked, lost credentials and privileges. An error means that an operator must act.
 // The service can still write events, so it should log the error and call Run again after a pause. Run fails in the
 // same way until the cause is fixed.
-func (e *Embedded) Run(ctx context.Context) error {
-	if !e.running.CompareAndSwap(false, true) {
-		return errors.New("the relay is already running; wait for Run to return before calling it again")
-	}
-	defer e.running.Store(false)
-	err := completeError(e.host.invocation, e.run(advice.With(ctx, e.host.invocation)))
-	e.host.ended(err)
-	return err
-}
-
-func (e *Embedded) run(ctx context.Context) error {
-	if len(e.options.Config.Outboxes()) > 0 {
-		s := newSupervisor(e.options)
-		s.host = e.host
-		if e.host.registerer != nil {
-			s.registerers = append(s.registerers, e.host.registerer)
-		}
-		e.supervisor.Store(s)
-		defer e.supervisor.Store(nil)
-		return s.run(ctx)
-	}
-	a := newApp(e.options, nil)
-	a.wake, a.woken, a.host = e.wake, &e.woken, e.host
-	if e.host.registerer != nil {
-		registerer := prometheus.WrapRegistererWith(prometheus.Labels{"outbox": a.cfg.Outbox.Name}, e.host.registerer)
-		if err := registerer.Register(a.collector()); err != nil {
-			return registrationError(a.cfg.Outbox.Name, err)
-		}
-		defer registerer.Unregister(a.collector())
-	}
-	return a.run(ctx, a.startConsole)
-}
+func (e *Embedded) Run(ctx context.Context) error { return e.relay.Run(ctx) }
 
 // Wake makes an idle relay poll now. Call it after committing a transaction that wrote events. It never blocks
 // and is safe to call from any goroutine, whether or not the relay is running. It affects latency only, and
 // does not reach relays in other processes. With an outboxes list it wakes them all; prefer [Embedded.WakeOutbox].
-func (e *Embedded) Wake() {
-	e.woken.Store(true)
-	e.wake.signal()
-	if s := e.supervisor.Load(); s != nil {
-		for _, o := range s.all() {
-			o.wake.signal()
-		}
-	}
-}
+func (e *Embedded) Wake() { e.relay.Wake() }
 
 // WakeOutbox is Wake for the outbox with that outbox.name. An unknown name is ignored.
-func (e *Embedded) WakeOutbox(name string) {
-	if s := e.supervisor.Load(); s != nil {
-		if o := s.find(name); o != nil {
-			o.wake.signal()
-		}
-	} else if name == e.options.Config.Outbox.Name {
-		e.Wake()
-	}
-}
+func (e *Embedded) WakeOutbox(name string) { e.relay.WakeOutbox(name) }
 
-func registrationError(outbox string, err error) error {
-	e := &event.SetupError{Kind: event.SetupConflict, Thing: fmt.Sprintf("metrics of outbox %q", outbox), Reason: err.Error(), Err: err,
-		Fix: "use another registry, or rename the relay's metrics with prometheus.WrapRegistererWithPrefix"}
-	if errors.As(err, new(prometheus.AlreadyRegisteredError)) {
-		e.Reason = "already registered by a running relay"
-		e.Fix = "give each outbox its own outbox.name, or wait for the previous Run to return"
-	}
-	return e
-}
+// Ready returns nil when /readyz would answer 200, and otherwise the reason that it would give. It is an error
+// before Run and after Run has returned. Like /readyz it ignores Kafka outages, and with an outboxes list one ready
+// outbox is enough. It queries no server, needs no listener, and is safe to call from any goroutine.
+//
+// If Run has failed, Ready wraps its error until a later Run has passed the startup checks.
+// Use it for alerts. It should not stop the service's own traffic, because events wait in the table.
+func (e *Embedded) Ready() error { return e.relay.Ready() }
 
-// moduleVersion is the version of the relay that the service was built with.
-func moduleVersion() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, dep := range info.Deps {
-			if dep.Path == "github.com/postrider/postrider/relay" {
-				return dep.Version
-			}
-		}
-	}
-	return "(devel)"
-}
+// Handler returns what the listener of http.listen serves, with the same access rules, for the service's own mux: the
+// console, its API, /metrics, /livez, /healthz, /readyz and /api/v1/status. The last five need no token, and neither
+// do the console's totals unless http.auth is set.
+//
+// To serve them below a path, set http.path_prefix to it and mount the handler there, without [http.StripPrefix].
+// The handler answers 503 with the cause while the relay is not running, and serves every later Run. If Handler is
+// called before Run, an unusable token file is an error of Run. Otherwise it is logged, and the handler answers 503.
+// With the build tag postrider_slim there is no console, and its paths answer 404.
+func (e *Embedded) Handler() http.Handler { return e.relay.Handler() }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
+	_ "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/outbox"
@@ -31,7 +32,7 @@ func ExampleEmbed() {
 	check(err)
 	defer func() { _ = os.RemoveAll(dir) }()
 	databaseURL := "sqlite:" + filepath.Join(dir, "shop.db")
-	db, err := app.OpenDatabase(ctx, databaseURL, app.CreateFile)
+	db, err := sql.Open("sqlite", databaseFile(dir))
 	check(err)
 	defer func() { _ = db.Close() }()
 	_, err = schema.Apply(ctx, db, outbox.SQLite)
@@ -135,7 +136,7 @@ func exampleServers(ctx context.Context) (databaseURL, brokers string, cleanUp f
 	dir, err := os.MkdirTemp("", "shop")
 	check(err)
 	databaseURL = "sqlite:" + filepath.Join(dir, "shop.db")
-	db, err := app.OpenDatabase(ctx, databaseURL, app.CreateFile)
+	db, err := sql.Open("sqlite", databaseFile(dir))
 	check(err)
 	_, err = schema.Apply(ctx, db, outbox.SQLite)
 	check(err)
@@ -152,4 +153,8 @@ func check(err error) {
 	if err != nil {
 		panic(err)
 	}
+}
+
+func databaseFile(dir string) string {
+	return filepath.Join(dir, "shop.db") + "?_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_txlock=immediate"
 }

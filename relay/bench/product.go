@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
+	relay "github.com/postrider/postrider/relay/internal/run"
 )
 
 // single is a delivery of -delivery beside those of the configuration: claim: single, at least once.
@@ -35,7 +35,7 @@ func productConfig(b *bed, s settings) *config.Config {
 func product(delivery string) func(context.Context, *bed, settings, string, int) error {
 	return func(ctx context.Context, b *bed, s settings, _ string, _ int) error {
 		s.delivery = delivery
-		return app.Run(ctx, app.Options{Config: productConfig(b, s), Logger: warnings(), UntilDrained: true})
+		return relay.Run(ctx, relay.Options{Config: productConfig(b, s), Logger: warnings(), UntilDrained: true})
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
+	relay "github.com/postrider/postrider/relay/internal/run"
 )
 
 // waitingRows describes the scheduled events in a table.
@@ -82,7 +82,7 @@ func (w waitingRows) carry(ctx context.Context, b *bed, s settings, ready func()
 		client.Close()
 		ready()
 	}()
-	return app.Run(ctx, app.Options{Config: cfg, Logger: warnings()})
+	return relay.Run(ctx, relay.Options{Config: cfg, Logger: warnings()})
 }
 
 func (w waitingRows) fill(ctx context.Context, b *bed, s settings) error {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
+	relay "github.com/postrider/postrider/relay/internal/run"
 )
 
 const (
@@ -107,5 +107,5 @@ func uuidRelay(ctx context.Context, b *bed, s settings, topic string, _ int) err
 	c := productConfig(b, s)
 	mapped.Outbox.Name = c.Outbox.Name
 	c.Outbox, c.Topic = mapped.Outbox, mapped.Topic
-	return app.Run(ctx, app.Options{Config: c, Logger: warnings(), UntilDrained: true})
+	return relay.Run(ctx, relay.Options{Config: c, Logger: warnings(), UntilDrained: true})
 }

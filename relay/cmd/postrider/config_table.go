@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/config/infer"
+	relay "github.com/postrider/postrider/relay/internal/run"
 )
 
 // answerFlags adds the flags that answer those questions of --from-table that no configuration key does.
@@ -77,7 +77,7 @@ func (c *cli) inferTable(cmd *cobra.Command, name string, answers infer.Answers,
 	for _, notice := range given.Notices {
 		c.talk("postrider: %s", notice)
 	}
-	db, dialect, err := connectDatabase(cmd.Context(), given, app.ExistingFile)
+	db, dialect, err := connectDatabase(cmd.Context(), given, relay.ExistingFile)
 	if err != nil {
 		return nil, err
 	}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/dev"
+	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/schema"
 )
@@ -100,7 +100,7 @@ func (c *cli) dev(ctx context.Context, o dev.Options, yes bool) error {
 
 // createDevTables adds only the audit table beside a mapped table. The relay creates a companion if it needs one.
 func (c *cli) createDevTables(ctx context.Context, loaded *config.Loaded) error {
-	db, d, err := connectDatabase(ctx, loaded, app.CreateFile)
+	db, d, err := connectDatabase(ctx, loaded, relay.CreateFile)
 	if err != nil {
 		return err
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/internal/pgerror"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/event"
+	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/envref"
@@ -98,7 +98,7 @@ func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 	if err := p.compare(ctx, c); err != nil {
 		return err
 	}
-	db, d, err := c.database(ctx, app.ExistingFile)
+	db, d, err := c.database(ctx, relay.ExistingFile)
 	if err != nil {
 		return err
 	}

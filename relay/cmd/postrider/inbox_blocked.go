@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
+	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -40,7 +40,7 @@ func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*store.T
 	if err != nil {
 		return err
 	}
-	db, _, err := connectDatabase(ctx, loaded, app.ExistingFile)
+	db, _, err := connectDatabase(ctx, loaded, relay.ExistingFile)
 	if err != nil {
 		return err
 	}

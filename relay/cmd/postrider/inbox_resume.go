@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/postrider/postrider/internal/position"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/ops/gaps"
+	relay "github.com/postrider/postrider/relay/internal/run"
 )
 
 type inboxResume struct {
@@ -44,7 +44,7 @@ func (r *inboxResume) run(ctx context.Context, c *cli) error {
 	if err != nil {
 		return err
 	}
-	db, dialect, err := connectDatabase(ctx, loaded, app.ExistingFile)
+	db, dialect, err := connectDatabase(ctx, loaded, relay.ExistingFile)
 	if err != nil {
 		return err
 	}

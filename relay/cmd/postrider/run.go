@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
+	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -50,7 +50,7 @@ func runCommand(c *cli) *cobra.Command {
 				return err
 			}
 			cfg, b := &loaded.Config, buildInfo()
-			err = app.Run(advice.With(cmd.Context(), c.invocation()), app.Options{
+			err = relay.Run(advice.With(cmd.Context(), c.invocation()), relay.Options{
 				Config: cfg, Logger: c.logger(cfg), Version: b.Version, Revision: b.Revision,
 				UntilDrained: untilDrained,
 				Notify: func(state string) {

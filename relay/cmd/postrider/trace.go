@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
+	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -98,7 +98,7 @@ func (c *cli) openInbox(ctx context.Context, text string) (group string, box ver
 		return "", box, &usageError{thing: "--inbox", reason: "expects a group and a database URL", next: "use GROUP=URL, or GROUP=env:VARIABLE with that variable set"}
 	}
 	box.Dialect = db.For(db.EngineOf(url))
-	box.DB, box.Err = app.OpenDatabase(ctx, url, app.ExistingFile)
+	box.DB, box.Err = relay.OpenDatabase(ctx, url, relay.ExistingFile)
 	if setup := event.AsSetup(box.Err); setup != nil {
 		setup.Fix = "check --inbox"
 	}

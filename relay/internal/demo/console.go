@@ -12,8 +12,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
+	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
@@ -34,7 +34,7 @@ func (d *Demo) openConsole(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	listener, err := api.Listen(ctx, d.o.Listen, d.metrics, d.o.Logger)
+	listener, err := metrics.Listen(ctx, d.o.Listen, d.metrics, d.o.Logger)
 	if err != nil {
 		if setup := event.AsSetup(err); setup != nil {
 			setup.Thing, setup.Fix = "--listen "+d.o.Listen, "use a free host:port, or omit the flag"

@@ -17,8 +17,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
-	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/observe/hooks"
+	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/source/sqlite"
@@ -98,7 +98,7 @@ type Demo struct {
 	recorder  *recorder
 	consumers []*consumer
 
-	metrics    *api.Metrics
+	metrics    *metrics.Metrics
 	traffic    *overview.Traffic
 	consoleURL string
 
@@ -124,7 +124,7 @@ func start(ctx context.Context, o Options) (*Demo, error) {
 	if o.settle <= 0 {
 		o.settle = settleTime
 	}
-	d := &Demo{o: o, started: time.Now(), book: newBook(), metrics: api.NewMetrics("demo", ""), traffic: overview.NewTraffic(), failing: make(chan struct{})}
+	d := &Demo{o: o, started: time.Now(), book: newBook(), metrics: metrics.NewMetrics("demo", ""), traffic: overview.NewTraffic(), failing: make(chan struct{})}
 	d.rates.points = []ratePoint{{at: d.started}}
 	if err := d.open(ctx); err != nil {
 		d.close()

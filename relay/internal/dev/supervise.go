@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/devlink"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -46,7 +46,7 @@ func (s *session) relay(ctx context.Context) error {
 			s.feed.say("resumed   publishing from " + cfg.Outbox.Table)
 		}
 	}}
-	err := devlink.Run(running, app.Options{Config: &cfg.Config, Logger: logger, Version: s.Version, Revision: s.Revision}, devlink.Observer{
+	err := devlink.Run(running, run.Options{Config: &cfg.Config, Logger: logger, Version: s.Version, Revision: s.Revision}, devlink.Observer{
 		SignIn:    func(token string) { s.at.Console = "http://" + cfg.HTTP.Listen + "/sign-in?token=" + token },
 		Supervise: v.supervise,
 		Admit:     func(ctx context.Context, opened event.Store) error { return s.pin.Hold(ctx, opened) },

@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/observe/api"
+	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -24,7 +24,7 @@ const (
 type Job struct {
 	Config  *config.Config
 	Open    func(context.Context) (*Pruner, error)
-	Metrics *api.Metrics
+	Metrics *metrics.Metrics
 	Log     *slog.Logger
 
 	pruner   *Pruner

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/observe/api"
+	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
@@ -25,7 +25,7 @@ const (
 // It also reports an empty event_id header, and the headers that a CloudEvents profile drops.
 type Headers struct {
 	Record  config.Record
-	Metrics *api.Metrics
+	Metrics *metrics.Metrics
 	Log     *slog.Logger
 
 	mu     sync.Mutex

@@ -13,8 +13,8 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
+	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -35,7 +35,7 @@ func TestAnOutageAfterSkippedScansIsNoStall(t *testing.T) {
 		opened, err := store.Open(ctx, store.NewTarget(&cfg), store.Relay)
 		require.NoError(t, err)
 
-		tracker, never := condition.NewTracker(api.NewMetrics("", "")), func() bool { return false }
+		tracker, never := condition.NewTracker(metrics.NewMetrics("", "")), func() bool { return false }
 		var down atomic.Bool
 		tracker.Run(func() event.Status {
 			return event.Status{Active: true, LastAck: time.Now(), DatabaseTrouble: map[bool]string{true: "unreachable"}[down.Load()]}

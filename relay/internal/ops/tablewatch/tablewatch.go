@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/observe/api"
+	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -27,7 +27,7 @@ const (
 type Watcher struct {
 	Config  *config.Config
 	Outbox  store.Outbox
-	Metrics *api.Metrics
+	Metrics *metrics.Metrics
 	Log     *slog.Logger
 	Unknown *atomic.Int64 // It is the latest result of CountUnknown.
 

@@ -17,9 +17,9 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
@@ -171,7 +171,7 @@ func requireSame(t *testing.T, polled, other []string, how string) {
 }
 
 func poll(ctx context.Context, t *testing.T, cfg *config.Config) (events []string) {
-	store, err := app.OpenStore(ctx, cfg)
+	store, err := run.OpenStore(ctx, cfg)
 	require.NoError(t, err)
 	defer store.Close()
 	_, err = store.Acquire(ctx, nil)

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -192,7 +192,7 @@ func TestReplayFilterAdviceIsValidSQL(t *testing.T) {
 		r.ownTable()
 		loaded, err := config.Load(config.Options{Environ: r.env, Hostname: "test"})
 		require.NoError(t, err)
-		store, err := app.LookStore(t.Context(), &loaded.Config)
+		store, err := run.LookStore(t.Context(), &loaded.Config)
 		require.NoError(t, err)
 		defer func() { _ = store.Close() }()
 		table, created := store.(retention.Table).SQL(), map[string]bool{}

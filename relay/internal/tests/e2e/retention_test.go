@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -39,7 +39,7 @@ func (r *rig) pruner() *retention.Pruner {
 	r.t.Helper()
 	cfg := config.Default()
 	cfg.Database.URL, cfg.Retention.Sent, cfg.Retention.Dead = config.NewSecret(r.url), 24*time.Hour, 24*time.Hour
-	store, err := app.LookStore(r.t.Context(), &cfg)
+	store, err := run.LookStore(r.t.Context(), &cfg)
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { _ = store.Close() })
 	p := retention.New(&cfg, store.(retention.Table), nil, nil)

@@ -82,7 +82,7 @@ var layers = [][]string{
 	{"internal/kafka/binding", "internal/kafka/idempotent", "internal/kafka/txn"}, // txn knows the group only through an interface
 	{"internal/kafka/lanes"},
 	{"internal/kafka/cluster"},
-	{"internal/config", "internal/observe/api", "internal/source/table/sqlstore"},
+	{"internal/config", "internal/observe/metrics", "internal/source/table/sqlstore"},
 	{"internal/source/table"},
 	{"internal/source/table/scan"},
 	{"internal/source/postgres", "internal/source/mysql", "internal/source/sqlite", "internal/ops/deadletters"},

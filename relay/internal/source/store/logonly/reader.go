@@ -13,8 +13,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
-	"github.com/postrider/postrider/relay/internal/observe/api"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
+	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/observe/tracing"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
@@ -34,7 +34,7 @@ type Reader struct {
 	Config    *store.Target
 	Snapshot  string // It is relay.snapshot as it applies to this tenant.
 	Condition *condition.Tracker
-	Metrics   *api.Metrics
+	Metrics   *metrics.Metrics
 	Tracer    *tracing.Tracer
 	Logger    *slog.Logger
 
