@@ -9,7 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/config/infer"
-	relay "github.com/postrider/postrider/relay/internal/run"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // answerFlags adds the flags that answer those questions of --from-table that no configuration key does.
@@ -77,7 +77,7 @@ func (c *cli) inferTable(cmd *cobra.Command, name string, answers infer.Answers,
 	for _, notice := range given.Notices {
 		c.talk("postrider: %s", notice)
 	}
-	db, dialect, err := connectDatabase(cmd.Context(), given, relay.ExistingFile)
+	db, dialect, err := connectDatabase(cmd.Context(), given, store.ExistingFile)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
-	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -196,7 +195,7 @@ func (c *cli) audited(ctx context.Context, cfg *store.Target, a ops.Audit, actio
 		within, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		var db *sql.DB
-		if db, cause = relay.OpenDatabase(within, cfg.StoreURL(), relay.ExistingFile); cause == nil {
+		if db, cause = store.OpenDatabase(within, cfg.StoreURL(), store.ExistingFile); cause == nil {
 			defer db.Close()
 			a.Table, a.BestEffort = cfg.Table().Name, true
 			_, err := ops.Audited(ctx, ops.PoolTable(&cfg.Config, db), a, action, s, warn, act)

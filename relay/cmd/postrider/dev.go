@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/dev"
-	relay "github.com/postrider/postrider/relay/internal/run"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/schema"
 )
@@ -100,7 +100,7 @@ func (c *cli) dev(ctx context.Context, o dev.Options, yes bool) error {
 
 // createDevTables adds only the audit table beside a mapped table. The relay creates a companion if it needs one.
 func (c *cli) createDevTables(ctx context.Context, loaded *config.Loaded) error {
-	db, d, err := connectDatabase(ctx, loaded, relay.CreateFile)
+	db, d, err := connectDatabase(ctx, loaded, store.CreateFile)
 	if err != nil {
 		return err
 	}

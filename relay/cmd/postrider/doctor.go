@@ -13,7 +13,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
-	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/duration"
@@ -81,7 +80,7 @@ func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
 
 func diagnose(ctx context.Context, cfg *store.Target, o doctor.Options) (*preflight.Report, error) {
 	o.Config, o.Connect = cfg, func(ctx context.Context) (*sql.DB, error) {
-		return relay.OpenDatabase(ctx, cfg.StoreURL(), relay.ExistingFile)
+		return store.OpenDatabase(ctx, cfg.StoreURL(), store.ExistingFile)
 	}
 	r, interrupted := doctor.Run(ctx, o)
 	if interrupted != nil {

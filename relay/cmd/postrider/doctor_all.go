@@ -11,8 +11,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
-	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // diagnosesAtOnce is low because each opens connections of its own.
@@ -32,11 +32,11 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 		}
 	}
 	o.Capacity = new(doctor.Capacity)
-	diagnoses := inspectAll(ctx, outboxes, diagnosesAtOnce, func(ctx context.Context, outbox roster.Outbox) outboxDiagnosis {
+	diagnoses := inspectAll(ctx, c, outboxes, diagnosesAtOnce, func(ctx context.Context, outbox *store.Target) outboxDiagnosis {
 		o := o
 		server, _ := dburl.Locate(outbox.DatabaseURL())
 		o.Listed, o.Tailing = true, tailing[server]
-		r, _ := diagnose(ctx, c.target(&outbox.Config), o) // fails only if ctx has ended
+		r, _ := diagnose(ctx, outbox, o) // fails only if ctx has ended
 		return outboxDiagnosis{outbox.Outbox.Name, r}
 	})
 	// A dropped tenant's slot belongs to no outbox. It is reported with the first, or else among the problems.

@@ -24,7 +24,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
-	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
 )
@@ -39,7 +38,7 @@ type desk struct {
 func newDesk(t *testing.T) *desk {
 	t.Helper()
 	d := &desk{url: "sqlite:" + filepath.Join(t.TempDir(), "outbox.db")}
-	db, err := relay.OpenDatabase(t.Context(), d.url, relay.CreateFile)
+	db, err := store.OpenDatabase(t.Context(), d.url, store.CreateFile)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	_, err = schema.Apply(t.Context(), db, outbox.SQLite)

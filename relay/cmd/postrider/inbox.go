@@ -16,7 +16,6 @@ import (
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/internal/pgerror"
 	"github.com/postrider/postrider/relay/internal/event"
-	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/envref"
@@ -98,7 +97,7 @@ func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 	if err := p.compare(ctx, c); err != nil {
 		return err
 	}
-	db, d, err := c.database(ctx, relay.ExistingFile)
+	db, d, err := c.database(ctx, store.ExistingFile)
 	if err != nil {
 		return err
 	}

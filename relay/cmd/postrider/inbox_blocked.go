@@ -15,7 +15,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
-	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -40,7 +39,7 @@ func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*store.T
 	if err != nil {
 		return err
 	}
-	db, _, err := connectDatabase(ctx, loaded, relay.ExistingFile)
+	db, _, err := connectDatabase(ctx, loaded, store.ExistingFile)
 	if err != nil {
 		return err
 	}

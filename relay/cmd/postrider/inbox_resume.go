@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/position"
 	"github.com/postrider/postrider/relay/internal/ops/gaps"
-	relay "github.com/postrider/postrider/relay/internal/run"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 type inboxResume struct {
@@ -44,7 +44,7 @@ func (r *inboxResume) run(ctx context.Context, c *cli) error {
 	if err != nil {
 		return err
 	}
-	db, dialect, err := connectDatabase(ctx, loaded, relay.ExistingFile)
+	db, dialect, err := connectDatabase(ctx, loaded, store.ExistingFile)
 	if err != nil {
 		return err
 	}

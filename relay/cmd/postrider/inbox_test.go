@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/outbox"
-	relay "github.com/postrider/postrider/relay/internal/run"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -31,7 +31,7 @@ func TestInboxPrune_AsksForTheRetention(t *testing.T) {
 	_, err = kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, map[string]*string{"retention.ms": &week, "segment.ms": &hour}, "orders")
 	require.NoError(t, err)
 	place := "sqlite:" + t.TempDir() + "/inventory.db"
-	db, err := relay.OpenDatabase(t.Context(), place, relay.CreateFile)
+	db, err := store.OpenDatabase(t.Context(), place, store.CreateFile)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
 	_, err = schema.Apply(t.Context(), db, outbox.SQLite, schema.Inbox)

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // spanning gives a command --all-outboxes.
@@ -110,13 +111,13 @@ func (c *cli) completed(err error) string {
 }
 
 // inspectAll looks at outboxes side by side. They share a few connections for each database.
-func inspectAll[T any](ctx context.Context, outboxes []roster.Outbox, atOnce int, inspect func(context.Context, roster.Outbox) T) []T {
-	ctx = share.With(ctx, &share.Set{Connections: 4})
+func inspectAll[T any](ctx context.Context, c *cli, outboxes []roster.Outbox, atOnce int, inspect func(context.Context, *store.Target) T) []T {
+	shared := &share.Set{Connections: 4}
 	results := make([]T, len(outboxes))
 	var all errgroup.Group
 	all.SetLimit(atOnce)
 	for i, o := range outboxes {
-		all.Go(func() error { results[i] = inspect(ctx, o); return nil })
+		all.Go(func() error { results[i] = inspect(ctx, c.target(&o.Config).Sharing(shared)); return nil })
 	}
 	_ = all.Wait()
 	return results

@@ -15,8 +15,8 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
-	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/setup/sqlnotes"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -191,7 +191,7 @@ func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, flags layout
 }
 
 // schemaTarget connects to the database and returns the configured layout.
-func (c *cli) schemaTarget(ctx context.Context, mode relay.FileMode, flags layoutFlags, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout auditedPlan, err error) {
+func (c *cli) schemaTarget(ctx context.Context, create bool, flags layoutFlags, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout auditedPlan, err error) {
 	loaded, err := c.load(needDatabase)
 	if err == nil {
 		d, err = urlDialect(loaded)
@@ -200,7 +200,7 @@ func (c *cli) schemaTarget(ctx context.Context, mode relay.FileMode, flags layou
 		layout, err = c.auditedPlan(loaded, d, flags, only)
 	}
 	if err == nil {
-		db, d, err = connectDatabase(ctx, loaded, mode)
+		db, d, err = connectDatabase(ctx, loaded, create)
 	}
 	return db, d, layout, err
 }
@@ -235,7 +235,7 @@ func schemaApply(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			db, d, layout, err := c.schemaTarget(cmd.Context(), relay.CreateFile, flags, only)
+			db, d, layout, err := c.schemaTarget(cmd.Context(), store.CreateFile, flags, only)
 			if err != nil {
 				return err
 			}
@@ -276,7 +276,7 @@ func schemaStatus(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			db, d, layout, err := c.schemaTarget(cmd.Context(), relay.ExistingFile, layoutFlags{}, only)
+			db, d, layout, err := c.schemaTarget(cmd.Context(), store.ExistingFile, layoutFlags{}, only)
 			if err != nil {
 				return err
 			}
@@ -311,20 +311,20 @@ func schemaStatus(c *cli) *cobra.Command {
 }
 
 // database connects to database.url for the verbs that work on tables rather than events.
-func (c *cli) database(ctx context.Context, mode relay.FileMode) (*sql.DB, outbox.Dialect, error) {
+func (c *cli) database(ctx context.Context, create bool) (*sql.DB, outbox.Dialect, error) {
 	loaded, err := c.load(needDatabase)
 	if err != nil {
 		return nil, "", err
 	}
-	return connectDatabase(ctx, loaded, mode)
+	return connectDatabase(ctx, loaded, create)
 }
 
-func connectDatabase(ctx context.Context, loaded *config.Loaded, mode relay.FileMode) (*sql.DB, outbox.Dialect, error) {
+func connectDatabase(ctx context.Context, loaded *config.Loaded, create bool) (*sql.DB, outbox.Dialect, error) {
 	d, err := urlDialect(loaded)
 	if err != nil {
 		return nil, "", err
 	}
-	db, err := relay.OpenDatabase(ctx, loaded.StoreURL(), mode)
+	db, err := store.OpenDatabase(ctx, loaded.StoreURL(), create)
 	if err == nil && (d == outbox.MySQL || d == outbox.MariaDB) {
 		d, err = serverDialect(ctx, db)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
-	relay "github.com/postrider/postrider/relay/internal/run"
+	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // defaultPayload stands in for --payload on PostgreSQL, where a bytea column would misread a string's backslashes.
@@ -75,7 +75,7 @@ func (c *cli) peersOf(ctx context.Context, loaded *config.Loaded, connected bool
 // peerPayloadType uses db, the connection of the outbox loaded, if the peer is in the same database.
 func peerPayloadType(ctx context.Context, db *sql.DB, loaded *config.Loaded, peer roster.Outbox) (have outbox.ColumnType, err error) {
 	if db == nil || peer.StoreURL() != loaded.StoreURL() {
-		if db, _, err = connectDatabase(ctx, peer.Loaded, relay.ExistingFile); err != nil {
+		if db, _, err = connectDatabase(ctx, peer.Loaded, store.ExistingFile); err != nil {
 			return "", err
 		}
 		defer db.Close()

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	relay "github.com/postrider/postrider/relay/internal/run"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/schema"
@@ -74,7 +74,7 @@ func TestSchema_OnServers(t *testing.T) {
 			require.Equal(t, exitDone, code, errOut)
 			require.NotContains(t, out, "missing")
 
-			db, err := relay.OpenDatabase(t.Context(), place, relay.ExistingFile)
+			db, err := store.OpenDatabase(t.Context(), place, store.ExistingFile)
 			require.NoError(t, err)
 			defer db.Close()
 			execute(t, db, "DROP TABLE outbox_events")
@@ -223,7 +223,7 @@ func TestStatus_NeedsToReadOnly(t *testing.T) {
 			place := ownPlace(t, testdb.Required(t, variable))
 			code, _, errOut := postrider(t, "schema", "apply", "--database-url", place)
 			require.Zero(t, code, errOut)
-			db, err := relay.OpenDatabase(t.Context(), place, relay.ExistingFile)
+			db, err := store.OpenDatabase(t.Context(), place, store.ExistingFile)
 			require.NoError(t, err)
 			defer db.Close()
 			user := "look_" + strings.ToLower(rand.Text()[:12])

@@ -12,8 +12,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/ops/roster"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -29,7 +27,7 @@ type outboxStatus struct {
 
 func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 	outboxes, errs := c.listOutboxes(ctx, loaded, false)
-	statuses := inspectAll(ctx, outboxes, statusesAtOnce, c.readOutboxStatus)
+	statuses := inspectAll(ctx, c, outboxes, statusesAtOnce, readOutboxStatus)
 	if ctx.Err() != nil {
 		return because(ctx, ctx.Err())
 	}
@@ -81,9 +79,8 @@ func relayCount(s *ops.Status) int {
 	return relays
 }
 
-func (c *cli) readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatus {
-	cfg := c.target(&o.Config)
-	done := share.Turn(ctx, dburl.Scope(cfg.StoreURL()))
+func readOutboxStatus(ctx context.Context, cfg *store.Target) outboxStatus {
+	done := cfg.Shared.Turn(ctx, dburl.Scope(cfg.StoreURL()))
 	outbox, err := store.Open(ctx, cfg, store.Read)
 	done()
 	var s ops.Status

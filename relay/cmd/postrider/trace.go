@@ -11,7 +11,6 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
-	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -98,7 +97,7 @@ func (c *cli) openInbox(ctx context.Context, text string) (group string, box ver
 		return "", box, &usageError{thing: "--inbox", reason: "expects a group and a database URL", next: "use GROUP=URL, or GROUP=env:VARIABLE with that variable set"}
 	}
 	box.Dialect = db.For(db.EngineOf(url))
-	box.DB, box.Err = relay.OpenDatabase(ctx, url, relay.ExistingFile)
+	box.DB, box.Err = store.OpenDatabase(ctx, url, store.ExistingFile)
 	if setup := event.AsSetup(box.Err); setup != nil {
 		setup.Fix = "check --inbox"
 	}

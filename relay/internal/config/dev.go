@@ -5,20 +5,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/postrider/postrider/relay/internal/devlink"
 )
 
-func init() {
-	devlink.RecordSettings = func(options any, databaseURL string) (string, []string, error) {
-		return recordSettings(options.(Options), databaseURL)
-	}
-}
+// DevMarker begins the configuration file that postrider dev writes. It is stored, so it must not change.
+const DevMarker = "# Written by postrider dev."
 
 // environFor reads the variables that apply to a file. Most do not apply to that of postrider dev, because a shell that is
 // set up for production would otherwise join a real database to the development broker.
 func environFor(file []byte, root *node, environ []string) *environment {
-	if !bytes.HasPrefix(bytes.TrimPrefix(file, []byte("\ufeff")), []byte(devlink.Marker)) {
+	if !bytes.HasPrefix(bytes.TrimPrefix(file, []byte("\ufeff")), []byte(DevMarker)) {
 		return readEnviron(environ)
 	}
 	applying := []string{"LOG", "LOG_LEVEL", "LOG_FORMAT"}
@@ -53,9 +48,10 @@ func (n *node) namesDatabaseUser() bool {
 	return err == nil && u.User.Username() != ""
 }
 
-// recordSettings implements devlink.RecordSettings. The other keys are removed before they are decoded, because a production
-// file refers to secrets and files that a developer does not have.
-func recordSettings(o Options, databaseURL string) (yaml string, ignored []string, err error) {
+// RecordSettings returns as YAML those settings of the file and the flags that shape the records, and the flags' log settings.
+// It also returns the names of the other keys. They are removed before they are decoded, because a production file refers to
+// secrets and files that a developer does not have.
+func RecordSettings(o Options, databaseURL string) (yaml string, ignored []string, err error) {
 	root := &node{kind: kindMapping}
 	var problems Problems
 	if o.File != "" {

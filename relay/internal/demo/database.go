@@ -10,9 +10,7 @@ import (
 	_ "modernc.org/sqlite" // the driver "sqlite"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
-	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -52,12 +50,6 @@ func openFile(path string, settings url.Values) (*sql.DB, error) {
 // databaseURL is the file in the form that the relay's store takes.
 func databaseURL(path string) string {
 	return "sqlite:" + (&url.URL{Path: filepath.ToSlash(path)}).EscapedPath()
-}
-
-// ownTable is the layout that schema.Apply makes.
-func ownTable() event.Table {
-	own := mapping.Presets["postrider"]
-	return event.Table{Name: own.Name, Own: true, Columns: own.Columns, States: own.States}
 }
 
 // inTx runs work in a transaction that commits when work returns nil and rolls back otherwise.

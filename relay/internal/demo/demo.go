@@ -14,16 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/demo/broker"
-	"github.com/postrider/postrider/relay/internal/engine"
-	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/kafka/conn"
-	"github.com/postrider/postrider/relay/internal/observe/hooks"
-	"github.com/postrider/postrider/relay/internal/observe/metrics"
-	"github.com/postrider/postrider/relay/internal/ops/overview"
-	"github.com/postrider/postrider/relay/internal/source/lineage"
-	"github.com/postrider/postrider/relay/internal/source/sqlite"
 	"github.com/postrider/postrider/relay/internal/source/store"
-	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -93,13 +84,11 @@ type Demo struct {
 	reader    *sql.DB // looks at the order service's file without waiting for its transactions
 	book      *book
 	shop      *shop
-	relay     *engine.Relay
-	admin     *table.Store
+	wake      chan struct{} // of the relay
+	admin     store.Queue
 	recorder  *recorder
 	consumers []*consumer
 
-	metrics    *metrics.Metrics
-	traffic    *overview.Traffic
 	consoleURL string
 
 	first  atomic.Int64 // nanoseconds from the process' start to the first delivered event
@@ -124,7 +113,7 @@ func start(ctx context.Context, o Options) (*Demo, error) {
 	if o.settle <= 0 {
 		o.settle = settleTime
 	}
-	d := &Demo{o: o, started: time.Now(), book: newBook(), metrics: metrics.NewMetrics("demo", ""), traffic: overview.NewTraffic(), failing: make(chan struct{})}
+	d := &Demo{o: o, started: time.Now(), book: newBook(), wake: make(chan struct{}, 1), failing: make(chan struct{})}
 	d.rates.points = []ratePoint{{at: d.started}}
 	if err := d.open(ctx); err != nil {
 		d.close()
@@ -152,7 +141,7 @@ func (d *Demo) open(ctx context.Context) (err error) {
 	if err := d.openRelay(ctx); err != nil {
 		return err
 	}
-	d.shop = newShop(d.orders, d.book, d.relay.Wake)
+	d.shop = newShop(d.orders, d.book, d.wakeRelay)
 	reading, stop := context.WithCancel(context.WithoutCancel(ctx))
 	ended := []<-chan struct{}{d.spawn(func() error { d.recorder.run(reading); return nil })}
 	for _, c := range d.consumers {
@@ -165,11 +154,9 @@ func (d *Demo) open(ctx context.Context) (err error) {
 		}
 	})
 	if d.o.Poison {
-		if err := d.Poison(ctx); err != nil {
-			return err
-		}
+		return d.Poison(ctx)
 	}
-	return d.openConsole(ctx)
+	return nil
 }
 
 func (d *Demo) openDatabases(ctx context.Context) (err error) {
@@ -194,54 +181,6 @@ func (d *Demo) openDatabases(ctx context.Context) (err error) {
 }
 
 func (d *Demo) ordersPath() string { return filepath.Join(d.dir, "orders.db") }
-
-const lanes = 16
-
-// openRelay starts the real relay over the real store and sink, as `postrider run` composes them.
-func (d *Demo) openRelay(ctx context.Context) error {
-	o := event.StoreOptions{URL: databaseURL(d.ordersPath()), Name: outboxName, Relay: outboxName, Table: ownTable(), Claim: event.ClaimLanes, Lanes: lanes}
-	queue, err := table.Open(ctx, sqlite.TableAccess, o)
-	if err != nil {
-		return fmt.Errorf("open the outbox: %w", err)
-	}
-	if d.admin, err = table.Open(ctx, sqlite.TableAccess, o); err != nil {
-		_ = queue.Close()
-		return fmt.Errorf("open the outbox: %w", err)
-	}
-	d.later(func() { _ = d.admin.Close() })
-	table, err := queue.Identity(ctx)
-	if err != nil {
-		_ = queue.Close()
-		return err
-	}
-	cfg := store.NewTarget(d.config())
-	group := store.MemberOptions(cfg, lineage.NewSite(table, lineage.Options{Outbox: outboxName}))
-	p, err := cfg.Cluster.Linked(d.o.Logger).Publisher(ctx, conn.Options{}, &group, group.Topic.Flows)
-	if err != nil {
-		_ = queue.Close()
-		return err
-	}
-	ro := engine.Options{
-		Store: queue, Claim: event.ClaimLanes, Lanes: p.Group, LaneCount: lanes, SpreadFrom: engine.SpreadFrom,
-		Router:       cfg.Router(),
-		Hooks:        hooks.Set{Hooks: d.metrics, Observers: []hooks.Observer{d.traffic}},
-		DrainTimeout: 3 * time.Second,
-		Logger:       d.o.Logger,
-	}
-	for _, flow := range p.Flows {
-		ro.Flows = append(ro.Flows, flow)
-	}
-	d.relay = engine.New(ro)
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	ended := d.spawn(func() error {
-		if err := d.relay.Run(running); err != nil {
-			return fmt.Errorf("relay stopped: %w", err)
-		}
-		return nil
-	})
-	d.later(func() { stop(); <-ended })
-	return nil
-}
 
 // later registers a cleanup; they run in reverse order, once.
 func (d *Demo) later(f func()) {

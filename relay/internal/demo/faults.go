@@ -109,7 +109,7 @@ func (d *Demo) Repair(ctx context.Context) error {
 	if _, _, err := d.admin.SQL().RetryTo(ctx, event.Filter{EventIDs: ids}, topicName, false); err != nil {
 		return fmt.Errorf("retry events: %w", err)
 	}
-	d.relay.Wake()
+	d.wakeRelay()
 	d.faults.change(func(f *deeds) { f.repaired, f.repairedCount = time.Now(), len(ids) })
 	return nil
 }
@@ -127,7 +127,7 @@ func (d *Demo) Discard(ctx context.Context) error {
 	if _, _, err := d.admin.Discard(ctx, event.Filter{EventIDs: ids}, "discarded in the demo", false); err != nil {
 		return fmt.Errorf("discard events: %w", err)
 	}
-	d.relay.Wake()
+	d.wakeRelay()
 	d.faults.change(func(f *deeds) { f.discarded = time.Now() })
 	return nil
 }

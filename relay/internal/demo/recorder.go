@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -70,7 +69,7 @@ func clientOptions(addr, id string) []kgo.Opt {
 
 func newRecorder(addr string, b *book, first func()) (*recorder, error) {
 	client, err := kgo.NewClient(append(clientOptions(addr, "recorder"),
-		kgo.ConsumeRegex(), kgo.ConsumeTopics(`^[^_]`), kgo.ConsumeExcludeTopics(regexp.QuoteMeta(event.ControlTopic(outboxName))), // topics that begin with _ are Kafka's own
+		kgo.ConsumeRegex(), kgo.ConsumeTopics(`^[^_]`), kgo.ConsumeExcludeTopics(`\.postrider$`), // all but the topics of Kafka itself and of the relay
 		kgo.MetadataMaxAge(10*time.Second), // finds a topic that nobody expected
 	)...)
 	if err != nil {

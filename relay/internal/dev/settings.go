@@ -10,7 +10,6 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/dev/broker"
-	"github.com/postrider/postrider/relay/internal/devlink"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -29,14 +28,14 @@ relay:
   create_topics: {partitions: %d, replication_factor: 1}
 `
 
-const heading = devlink.Marker + ` It is replaced at each start.
+const heading = config.DevMarker + ` It is replaced at each start.
 # Keep the first line: it makes commands ignore the POSTRIDER_ variables, except for the database's password and the log.
 `
 
 // configure returns the configuration file, and loads it as any other command would.
 func (s *session) configure(console string) (string, error) {
 	database := s.databaseURL()
-	theirs, ignored, err := devlink.RecordSettings(s.Source, database)
+	theirs, ignored, err := config.RecordSettings(s.Source, database)
 	if err != nil {
 		return "", err
 	}

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/devlink"
+	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -46,14 +46,16 @@ func (s *session) relay(ctx context.Context) error {
 			s.feed.say("resumed   publishing from " + cfg.Outbox.Table)
 		}
 	}}
-	err := devlink.Run(running, run.Options{Config: &cfg.Config, Logger: logger, Version: s.Version, Revision: s.Revision}, devlink.Observer{
-		SignIn:    func(token string) { s.at.Console = "http://" + cfg.HTTP.Listen + "/sign-in?token=" + token },
+	signIn := func(_ string, control *access.Control) {
+		s.at.Console = "http://" + cfg.HTTP.Listen + "/sign-in?token=" + control.Generate("dev", access.Operator)
+	}
+	err := run.Single(running, run.Options{Config: &cfg.Config, Logger: logger, Version: s.Version, Revision: s.Revision, OnConsole: signIn, Dev: &run.Dev{
 		Supervise: v.supervise,
-		Admit:     func(ctx context.Context, opened event.Store) error { return s.pin.Hold(ctx, opened) },
+		Admit:     func(ctx context.Context, opened store.Queue) error { return s.pin.Hold(ctx, opened) },
 		Events:    events,
 		Lanes:     events.LanesOwned,
 		Standby:   func() { stop(errOtherRelay) },
-	})
+	}})
 	if ctx.Err() == nil && running.Err() != nil {
 		return context.Cause(running)
 	}

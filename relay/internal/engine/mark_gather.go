@@ -1,11 +1,9 @@
 package engine
 
 import (
-	"context"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // Small batches of marks start markSpacing apart. Each is a commit in the database, and no consumer waits for it.
@@ -22,8 +20,8 @@ const (
 )
 
 // allowLinger precedes the settlers' start. Among many outboxes, the slots of unmarked transactions would take more connections.
-func (r *Relay) allowLinger(ctx context.Context) {
-	if share.From(ctx) != nil || r.o.UntilDrained || r.o.PromptMarks {
+func (r *Relay) allowLinger() {
+	if r.o.Shared != nil || r.o.UntilDrained || r.o.PromptMarks {
 		return
 	}
 	for _, s := range r.settle {

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,13 +52,13 @@ func TestSettler_GathersOnlyAFewMarks(t *testing.T) {
 }
 
 func TestMarks_LingerOnlyIfNothingWaitsForThem(t *testing.T) {
-	lingers := func(ctx context.Context, o Options) bool {
+	lingers := func(o Options) bool {
 		r := unstarted(o)
-		r.allowLinger(ctx)
+		r.allowLinger()
 		return r.settle[0].spacing() == markLinger
 	}
-	require.True(t, lingers(t.Context(), Options{}))
-	require.False(t, lingers(t.Context(), Options{UntilDrained: true}))
-	require.False(t, lingers(t.Context(), Options{PromptMarks: true}))
-	require.False(t, lingers(share.With(t.Context(), &share.Set{}), Options{}))
+	require.True(t, lingers(Options{}))
+	require.False(t, lingers(Options{UntilDrained: true}))
+	require.False(t, lingers(Options{PromptMarks: true}))
+	require.False(t, lingers(Options{Shared: &share.Set{}}))
 }

@@ -64,6 +64,8 @@ type Options struct {
 
 	Hooks  event.Hooks  // defaults to none
 	Logger *slog.Logger // defaults to silence
+	// Shared holds the memory that the outboxes of a list divide. It is nil for an outbox that has its process to itself.
+	Shared *share.Set
 }
 
 func (o Options) withDefaults() Options {
@@ -162,12 +164,12 @@ func (r *Relay) SetPollInterval(d time.Duration) { r.poller.override.Store(int64
 // sent yet are released. It returns nil after a clean shutdown (or when drained, with UntilDrained), ErrOwnershipLost,
 // or a fatal error. The store and the sink are closed in every case.
 func (r *Relay) Run(ctx context.Context) error {
-	if set := share.From(ctx); set != nil {
+	if set := r.o.Shared; set != nil {
 		account := set.Memory.Open()
 		defer account.Close()
 		r.budget.Share(account)
 	}
-	r.allowLinger(ctx)
+	r.allowLinger()
 	err := r.run(ctx)
 	if cerr := r.o.Store.Close(); cerr != nil && err == nil {
 		err = fmt.Errorf("close store: %w", cerr)

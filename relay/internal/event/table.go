@@ -3,6 +3,8 @@ package event
 import (
 	"fmt"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // Table says how the outbox looks: the configuration after presets are applied. It is pure data; a
@@ -98,6 +100,8 @@ type StoreOptions struct {
 	ClaimTimeout time.Duration
 	// StatementTimeout bounds every statement. Defaults to 30 s.
 	StatementTimeout time.Duration
+	// Shared is what the outboxes of a list have in common. It is nil for an outbox that has its process to itself.
+	Shared *share.Set
 }
 
 // Peers says beside whom a relay may work on a table: beside those for which it is the same. It is empty where

@@ -26,6 +26,7 @@ type Job struct {
 	Open    func(context.Context) (*Pruner, error)
 	Metrics *metrics.Metrics
 	Log     *slog.Logger
+	Shared  *share.Set
 
 	pruner   *Pruner
 	failure  string
@@ -44,7 +45,7 @@ func (j *Job) Step(ctx context.Context) time.Duration {
 			return pruner.Interval()
 		}
 	}
-	done := share.Turn(ctx, "retention "+dburl.Scope(j.Config.StoreURL()))
+	done := j.Shared.Turn(ctx, "retention "+dburl.Scope(j.Config.StoreURL()))
 	result, err := j.pruner.Run(ctx, Options{Background: true, Progress: j.Metrics.Pruned})
 	done()
 	j.logPruned(ctx, result.Rows)

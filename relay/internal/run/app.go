@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/devlink"
+	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
@@ -39,6 +39,11 @@ type Options struct {
 	// Notify, when set, is told of each phase for a service manager: "READY=1", "STATUS=…", "STOPPING=1".
 	// It may be called from several goroutines.
 	Notify func(state string)
+	// OnConsole, when set, is called before the console is served, so that it can issue a token.
+	OnConsole func(address string, control *access.Control)
+	// Wake may be nil. A value on it makes an idle relay poll now. It is for a single outbox, as is Dev.
+	Wake chan struct{}
+	Dev  *Dev
 }
 
 // app is the relay of one outbox. It holds what outlives each engine.
@@ -52,14 +57,13 @@ type app struct {
 	log        *slog.Logger
 	processLog *slog.Logger // It is for what several outboxes may share.
 
-	// The supervisor, an embedding service or postrider dev sets these.
+	// The supervisor or an embedding service sets these.
 	claimTable     func(context.Context, store.Queue) (release func(), err error) // It fails if another outbox has the table.
 	arrivals       *store.Arrivals                                                // It is set for a discovered tenant.
 	wake           wakeups
 	woken          *atomic.Bool // It is true once the service has called Wake.
 	host           *host
 	metricsExposed *latch // A listener, or the service's registry or mux, opens it.
-	dev            *devlink.Observer
 
 	// These observe the engine.
 	metrics  *metrics.Metrics
@@ -89,14 +93,19 @@ func Run(ctx context.Context, o Options) error {
 		percent = sharedPercentFor
 	}
 	defer task.Background(context.WithoutCancel(ctx), func(ctx context.Context) { tuneMemory(ctx, o.containerLimit, percent) })()
-	if listed {
-		s := newSupervisor(o)
-		s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-		return s.run(ctx)
+	if !listed {
+		return Single(ctx, o)
 	}
-	a := newApp(o, nil)
+	s := newSupervisor(o)
+	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return s.run(ctx)
+}
+
+// Single is Run for one outbox in a process that has other work too, such as a broker.
+func Single(ctx context.Context, o Options) error {
+	a := newApp(o, nil, nil)
 	a.metrics.CollectRuntime()
-	return a.run(ctx, a.startConsole)
+	return a.run(ctx)
 }
 
 func (o Options) withDefaults() Options {
@@ -109,30 +118,31 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-func newApp(o Options, logins *settings.Logins) *app {
+// newApp takes what the outboxes of a list have in common, and nil for an outbox that is alone.
+func newApp(o Options, logins *settings.Logins, shared *share.Set) *app {
 	o = o.withDefaults()
 	log := o.Logger.With("relay", o.Config.Relay.Name)
-	cfg := &store.Target{Config: *o.Config, Cluster: cluster.New(o.Config.Kafka, logins, log)}
-	m := metrics.NewMetrics(o.Version, o.Revision)
+	cfg := store.Target{Config: *o.Config, Cluster: cluster.New(o.Config.Kafka, logins, log)}.Sharing(shared)
 	a := &app{
-		o: o, cfg: cfg, withLanes: cfg, log: log, processLog: log,
-		metrics: m, condition: condition.NewTracker(m), traffic: overview.NewTraffic(),
-		headers: &hooks.Headers{Record: cfg.Record, Metrics: m, Log: log}, failures: &hooks.Failures{Log: log},
+		o: o, cfg: cfg, withLanes: cfg, log: log, processLog: log, wake: o.Wake,
+		condition: condition.NewTracker(), traffic: overview.NewTraffic(), failures: &hooks.Failures{Log: log},
 	}
+	a.metrics = metrics.New(o.Version, o.Revision, a.condition.Get)
+	a.headers = &hooks.Headers{Record: cfg.Record, Metrics: a.metrics, Log: log}
 	a.consumers = a.newConsumerSampler()
 	return a
 }
 
 // run is a process with this one outbox, which ends if the outbox fails.
-func (a *app) run(ctx context.Context, console mountConsole) error {
-	if err := a.prepare(ctx); err != nil {
+func (a *app) run(ctx context.Context) error {
+	if err := a.prepare(); err != nil {
 		return err
 	}
 	a.metricsExposed = a.host.metricsExposed(a.o.Config)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(a.collector())
 	shown := endpoints.Options{Metrics: registry, Log: a.log, Condition: a.condition.Get, Outbox: a.cfg.Outbox.Name}
-	p := process{shown: shown, console: console, host: a.host}
+	p := process{shown: shown, console: a.startConsole, host: a.host}
 	return p.serve(ctx, a.o, func(ctx context.Context, address string) (why string, err error) {
 		a.log.Info("postrider starting", "version", a.o.Version, "http", address, "outbox", a.cfg.Outbox.Name,
 			"table", a.cfg.Outbox.Table, "claim", string(a.cfg.Relay.Claim), "delivery", a.cfg.Relay.Delivery)
@@ -144,7 +154,7 @@ func (a *app) run(ctx context.Context, console mountConsole) error {
 }
 
 // prepare loads what the configuration refers to.
-func (a *app) prepare(ctx context.Context) error {
+func (a *app) prepare() error {
 	_, notices, err := a.cfg.Cluster.Settings()
 	for _, n := range notices {
 		a.log.Info("Kafka property ignored or adjusted", "property", n.Property, "reason", n.Text)
@@ -152,7 +162,7 @@ func (a *app) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.kafka = a.cfg.Cluster.Linked(nil); share.From(ctx) != nil {
+	if a.kafka = a.cfg.Cluster.Linked(nil); a.cfg.Shared != nil {
 		a.kafka = a.kafka.ShortIdle()
 	}
 	a.encoder, err = encoder.Load(a.o.Config)

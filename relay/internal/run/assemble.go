@@ -28,13 +28,13 @@ import (
 
 // tableTasks run from when the table is open until shutdown begins or the engine ends.
 func (a *app) tableTasks(ctx context.Context, table *openTable) []task.Task {
-	rows := &tablewatch.Watcher{Config: a.o.Config, Outbox: table.Outbox, Metrics: a.metrics, Log: a.log, Unknown: &a.unknownStatus}
-	pruning := &retention.Job{Config: a.o.Config, Metrics: a.metrics, Log: a.log, Open: func(ctx context.Context) (*retention.Pruner, error) {
+	rows := &tablewatch.Watcher{Config: a.cfg, Outbox: table.Outbox, Metrics: a.metrics, Log: a.log, Unknown: &a.unknownStatus}
+	pruning := &retention.Job{Config: a.o.Config, Metrics: a.metrics, Log: a.log, Shared: a.cfg.Shared, Open: func(ctx context.Context) (*retention.Pruner, error) {
 		return table.Pruner(ctx, store.PruneOptions{Logger: a.log, Background: !a.o.UntilDrained, Find: verify.Finder(a.cfg)})
 	}}
 	stalls := &stall.Watcher{
 		Detector: &a.stalls, Limit: stall.Limit(a.o.Config), Queue: table.Queue(), Condition: a.condition, Log: a.log,
-		UnreadLog: table.reader.Unread, Idle: a.idle.Load, StandsBy: table.lanes.standsBy,
+		UnreadLog: table.reader.Unread, Idle: a.idle.Load, StandsBy: table.lanes.standsBy, Shared: a.cfg.Shared,
 	}
 	var countIn, pruneIn time.Duration
 	if a.o.UntilDrained { // A short run could end before a step in the background does.
@@ -78,9 +78,9 @@ func (a *app) assembleMarking(ctx context.Context, table *openTable) (*assembly,
 		}
 		parts.drainTasks = append(parts.drainTasks, keepBinding)
 	}
-	o, probed := parts.options, a.probes(ctx, table.Queue())
+	o, probed := parts.options, a.probes(table.Queue())
 	o.Hooks = a.observers(table, parts.site)
-	o.BacklogBatch = a.backlogBatch(ctx)
+	o.BacklogBatch = a.backlogBatch()
 	o.AdaptivePolling = o.AdaptivePolling && !probed // The probe notices the next event more cheaply.
 	for _, flow := range parts.Flows {
 		o.Flows = append(o.Flows, a.tracer.Sink(flow))
@@ -104,7 +104,7 @@ func (a *app) assembleLogOnly(ctx context.Context, table *openTable) (*assembly,
 	// The site observes only the engine. It keeps the last row that was published, and the log has a position instead.
 	o.Hooks = a.observers(table, parts.site)
 	flow := table.reader.Attach(ctx, parts.Group, parts.Flows[0], o.UntilDrained, logrelay.Options{
-		Router: o.Router, Encode: o.Encode, Batch: a.backlogBatch(ctx), BatchBytes: o.BatchBytes, BatchInterval: o.BatchInterval,
+		Router: o.Router, Encode: o.Encode, Batch: a.backlogBatch(), BatchBytes: o.BatchBytes, BatchInterval: o.BatchInterval,
 		Hooks: a.observers(table), Logger: o.Logger, Attempts: &a.logAttempts, OnParked: func() { parts.engine.Wake() },
 	})
 	// The reader parks a key's events while one of them is unmarked, so a busy key might otherwise never leave the parked table.
@@ -121,8 +121,8 @@ const searchLimit = 30 * time.Second
 // assembleShared connects to Kafka, and sets up the options and guards that both modes have.
 func (a *app) assembleShared(ctx context.Context, table *openTable, changeLog *store.LogReader, flows int) (_ *assembly, err error) {
 	queue, o := table.Queue(), a.engineOptions()
-	if a.dev != nil {
-		if err := a.dev.Admit(ctx, queue); err != nil {
+	if a.o.Dev != nil {
+		if err := a.o.Dev.Admit(ctx, queue); err != nil {
 			return nil, err
 		}
 	}
@@ -161,8 +161,8 @@ func (a *app) assembleShared(ctx context.Context, table *openTable, changeLog *s
 // observers returns all that hears what becomes of events.
 func (a *app) observers(table *openTable, more ...hooks.Observer) event.Hooks {
 	set := hooks.Set{Hooks: a.metrics, Observers: append(more, a.failures, a.traffic, a.headers), OnLanes: []func(int){table.lanes.set}}
-	if a.dev != nil {
-		set.Observers, set.OnLanes = append(set.Observers, a.dev.Events), append(set.OnLanes, a.dev.Lanes)
+	if a.o.Dev != nil {
+		set.Observers, set.OnLanes = append(set.Observers, a.o.Dev.Events), append(set.OnLanes, a.o.Dev.Lanes)
 	}
 	return set
 }
@@ -185,6 +185,7 @@ func (a *app) engineOptions() engine.Options {
 		UntilDrained:    a.o.UntilDrained,
 		SpreadFrom:      engine.SpreadFrom,
 		Logger:          a.log,
+		Shared:          c.Shared,
 	}
 }
 

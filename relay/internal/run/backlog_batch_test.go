@@ -17,8 +17,8 @@ func TestOnlyAnUnsetExactlyOnceBatchGrows(t *testing.T) {
 		loaded, err := config.Load(config.Options{Hostname: "relay-1",
 			Environ: []string{"POSTRIDER_DATABASE_URL=sqlite:unused", "POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=unused:9092", "POSTRIDER_" + variable}})
 		require.NoError(t, err)
-		a := newApp(Options{Config: &loaded.Config}, nil)
-		require.Equal(t, want, a.backlogBatch(t.Context()), variable)
-		require.Equal(t, loaded.Relay.Batch, a.backlogBatch(share.With(t.Context(), &share.Set{})), "in a list")
+		o := Options{Config: &loaded.Config}
+		require.Equal(t, want, newApp(o, nil, nil).backlogBatch(), variable)
+		require.Equal(t, loaded.Relay.Batch, newApp(o, nil, &share.Set{}).backlogBatch(), "in a list")
 	}
 }

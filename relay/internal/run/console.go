@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/observe/endpoints"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -26,22 +27,23 @@ type consoleServer = console.Server
 func consoleProblems(l *config.Loaded) config.Problems { return access.Problems(l) }
 
 func (a *app) startConsole(ctx context.Context, listener *endpoints.Server, control *access.Control) (stop func()) {
-	server, stop := a.newConsole(ctx, control, control.Prefix())
+	server, stop := a.newConsole(ctx, control, control.Prefix(), nil)
 	listener.Mount(server)
 	return stop
 }
 
-func (a *app) newConsole(ctx context.Context, control *access.Control, prefix string) (_ *console.Server, stop func()) {
+func (a *app) newConsole(ctx context.Context, control *access.Control, prefix string, pools *share.Set) (_ *console.Server, stop func()) {
+	alone := a.cfg.Sharing(nil) // Pages and repairs must not take connections from the relays' pools.
 	ctx, cancel := context.WithCancel(ctx)
 	own := &consoleStore{
-		open:           func() (store.Outbox, error) { return store.Open(ctx, a.cfg, store.Repair) },
+		open:           func() (store.Outbox, error) { return store.Open(ctx, a.cfg.Sharing(pools), store.Repair) },
 		relayConnected: func() bool { return a.table.Load() != nil },
 		file:           dburl.SQLiteFile(a.cfg.StoreURL()),
 	}
-	monitor := a.newMonitor(advice.From(ctx), own, prefix != control.Prefix())
+	monitor := a.newMonitor(alone, advice.From(ctx), own, prefix != control.Prefix())
 	server := console.New(console.Options{
-		Config: a.cfg, Prefix: prefix, Access: control, Version: a.o.Version, Log: a.log, Backend: own.backend,
-		Overview: monitor, Shared: control.Authenticates(), Invocation: consoleInvocation(ctx), Development: a.dev != nil,
+		Config: alone, Prefix: prefix, Access: control, Version: a.o.Version, Log: a.log, Backend: own.backend,
+		Overview: monitor, Shared: control.Authenticates(), Invocation: consoleInvocation(ctx), Development: a.o.Dev != nil,
 	})
 	return server, func() {
 		server.Close()
@@ -52,10 +54,12 @@ func (a *app) newConsole(ctx context.Context, control *access.Control, prefix st
 }
 
 // newMonitor samples through the running relay's store, or through fallback while there is none.
-func (a *app) newMonitor(in advice.Invocation, fallback *consoleStore, listed bool) *overview.Monitor {
+func (a *app) newMonitor(cfg *store.Target, in advice.Invocation, fallback *consoleStore, listed bool) *overview.Monitor {
 	return overview.New(overview.Options{
-		Config: a.cfg, Traffic: a.traffic, Watcher: a.consumers.Watcher, Relay: a.condition.Get, Listed: listed, Invocation: in,
-		Connect: func(ctx context.Context) (*sql.DB, error) { return OpenDatabase(ctx, a.cfg.StoreURL(), ExistingFile) },
+		Config: cfg, Traffic: a.traffic, Watcher: a.consumers.Watcher, Relay: a.condition.Get, Listed: listed, Invocation: in,
+		Connect: func(ctx context.Context) (*sql.DB, error) {
+			return store.OpenDatabase(ctx, a.cfg.StoreURL(), store.ExistingFile)
+		},
 		Store: func(ctx context.Context) (store.Queue, error) {
 			if table := a.table.Load(); table != nil {
 				return table.Queue(), nil

@@ -1,32 +1,35 @@
-//go:build !postrider_slim
-
 package run
 
 import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/devlink"
-	"github.com/postrider/postrider/relay/internal/observe/endpoints"
+	"github.com/postrider/postrider/relay/internal/observe/hooks"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
-func init() {
-	devlink.Run = func(ctx context.Context, options any, o devlink.Observer) error {
-		a := newApp(options.(Options), nil)
-		a.metrics.CollectRuntime()
-		a.dev = &o
-		defer task.Background(ctx, func(ctx context.Context) {
-			for task.Sleep(ctx, 250*time.Millisecond) {
-				if a.condition.Get().Engine.StandbyFor != "" {
-					o.Standby()
-				}
+// Dev is what postrider dev adds to a relay.
+type Dev struct {
+	// Supervise replaces the loop that restarts a failed engine. The console keeps running between the calls of engine.
+	Supervise func(ctx context.Context, engine func(context.Context) error) error
+	// Admit is called each time that the relay has opened the table, before it reads any event.
+	Admit func(context.Context, store.Queue) error
+	// Events hears what becomes of each event.
+	Events hooks.Observer
+	// Lanes hears how many lanes the relay has.
+	Lanes func(owned int)
+	// Standby is called if the relay waits for another to release the table.
+	Standby func()
+}
+
+func (a *app) workForDev(ctx context.Context) error {
+	defer task.Background(ctx, func(ctx context.Context) {
+		for task.Sleep(ctx, 250*time.Millisecond) {
+			if a.condition.Get().Engine.StandbyFor != "" {
+				a.o.Dev.Standby()
 			}
-		})()
-		return a.run(ctx, func(ctx context.Context, listener *endpoints.Server, control *access.Control) (stop func()) {
-			o.SignIn(control.Generate("dev", access.Operator))
-			return a.startConsole(ctx, listener, control)
-		})
-	}
+		}
+	})()
+	return a.o.Dev.Supervise(ctx, a.once)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -33,7 +34,6 @@ type EmbedOptions struct {
 // Embedded implements app.Embedded, whose comments say what each method promises.
 type Embedded struct {
 	options    Options
-	wake       wakeups
 	woken      atomic.Bool
 	host       *host
 	running    atomic.Bool
@@ -77,12 +77,8 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 		o.Logger.Info("configuration notice", "notice", notice)
 	}
 	in := embeddedInvocation(o.File, flags, loaded)
-	options := Options{Config: &loaded.Config, Logger: in.Logger(o.Logger), Version: moduleVersion()}
-	return &Embedded{
-		options: options,
-		host:    newHost(options, in, o.Registerer),
-		wake:    make(wakeups, 1),
-	}, nil
+	options := Options{Config: &loaded.Config, Logger: in.Logger(o.Logger), Version: moduleVersion(), Wake: make(wakeups, 1)}
+	return &Embedded{options: options, host: newHost(options, in, o.Registerer)}, nil
 }
 
 // Run relays until ctx ends.
@@ -107,8 +103,8 @@ func (e *Embedded) run(ctx context.Context) error {
 		defer e.supervisor.Store(nil)
 		return s.run(ctx)
 	}
-	a := newApp(e.options, nil)
-	a.wake, a.woken, a.host = e.wake, &e.woken, e.host
+	a := newApp(e.options, nil, nil)
+	a.woken, a.host = &e.woken, e.host
 	if e.host.registerer != nil {
 		registerer := prometheus.WrapRegistererWith(prometheus.Labels{"outbox": a.cfg.Outbox.Name}, e.host.registerer)
 		if err := registerer.Register(a.collector()); err != nil {
@@ -116,13 +112,13 @@ func (e *Embedded) run(ctx context.Context) error {
 		}
 		defer registerer.Unregister(a.collector())
 	}
-	return a.run(ctx, a.startConsole)
+	return a.run(ctx)
 }
 
 // Wake makes every idle outbox poll now.
 func (e *Embedded) Wake() {
 	e.woken.Store(true)
-	e.wake.signal()
+	task.Signal(e.options.Wake)
 	if s := e.supervisor.Load(); s != nil {
 		for _, o := range s.all() {
 			o.wake.signal()

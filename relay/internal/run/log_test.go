@@ -13,7 +13,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
-	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
@@ -23,7 +22,7 @@ func TestRun_NoLineAfterItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log relaytest.SlowLog
 		cfg := config.Default()
-		cfg.HTTP.Listen = metrics.Off
+		cfg.HTTP.Listen = config.Off
 		cfg.Database.URL = config.NewSecret("postgres://127.0.0.1:1/orders")
 		cfg.Kafka = config.Properties{"bootstrap.servers": config.NewSecret("127.0.0.1:1")}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -51,7 +50,7 @@ func TestAwait_NoLineAfterTheAnswer(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var log relaytest.SlowLog
 			cfg := config.Default()
-			a := &app{cfg: store.NewTarget(&cfg), log: slog.New(&log), condition: condition.NewTracker(nil), o: Options{Notify: func(string) {}}}
+			a := &app{cfg: store.NewTarget(&cfg), log: slog.New(&log), condition: condition.NewTracker(), o: Options{Notify: func(string) {}}}
 			first := c.err
 			err := a.await(t.Context(), condition.Database, func(context.Context) error {
 				time.Sleep(c.took)

@@ -6,7 +6,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/store/logonly"
@@ -55,14 +54,14 @@ func (a *app) open(ctx context.Context) (_ *openTable, err error) {
 			a.log.Info("outbox table notice", "notice", notice)
 		}
 	}
-	a.metrics.Watch(table.Queue(), nil, a.log)
+	a.metrics.Watch(table.Queue(), a.log)
 	a.table.Store(table)
 	return table, nil
 }
 
 func (a *app) close(table *openTable) {
 	a.table.Store(nil)
-	a.metrics.Watch(nil, nil, a.log)
+	a.metrics.Watch(nil, a.log)
 	if table.reader != nil {
 		table.reader.Close()
 	}
@@ -74,7 +73,7 @@ func (a *app) close(table *openTable) {
 
 // openOutbox takes turns with the process's other outboxes, since each attempt opens a connection outside the pool.
 func (a *app) openOutbox(ctx context.Context) (outbox store.Outbox, err error) {
-	turn := func() func() { return share.Turn(ctx, "open "+dburl.Scope(a.cfg.StoreURL())) }
+	turn := func() func() { return a.cfg.Shared.Turn(ctx, "open "+dburl.Scope(a.cfg.StoreURL())) }
 	done := turn() // This precedes await, which would take the queue for a silent server.
 	err = a.await(ctx, condition.Database, func(ctx context.Context) error {
 		if done == nil {

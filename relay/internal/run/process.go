@@ -44,6 +44,9 @@ func (p process) serve(ctx context.Context, o Options, work func(context.Context
 		if err != nil {
 			return nil, err
 		}
+		if o.OnConsole != nil {
+			o.OnConsole(server.Addr, control)
+		}
 		return p.console(context.WithoutCancel(ctx), server, control), nil
 	}}
 	defer console.close()

@@ -37,8 +37,8 @@ func (a *app) work(ctx context.Context) error {
 	})
 	defer a.tracer.Close()
 	defer task.Background(context.WithoutCancel(ctx), a.metricsExposed.then(a.probeKafka), a.metricsExposed.then(a.consumers.Run), a.followPrimary)()
-	if a.dev != nil {
-		return a.dev.Supervise(ctx, a.once)
+	if a.o.Dev != nil {
+		return a.workForDev(ctx)
 	}
 	return a.loop(ctx)
 }
@@ -49,7 +49,7 @@ func (a *app) probeKafka(ctx context.Context) {
 
 func (a *app) followPrimary(ctx context.Context) {
 	if !store.Dialect(a.o.Config).Traits().Embedded {
-		primary.FollowShared(ctx, a.cfg.StoreURL(), a.processLog)
+		primary.FollowShared(ctx, a.cfg.Shared, a.cfg.StoreURL(), a.processLog)
 	}
 }
 
@@ -112,7 +112,6 @@ func (a *app) once(ctx context.Context) error {
 
 // runEngine runs the engine beside its tasks and guards. The engine closes the flows and the group.
 func (a *app) runEngine(ctx context.Context, table *openTable, parts *assembly) error {
-	a.metrics.Watch(table.Queue(), parts.status, a.log)
 	a.condition.Run(parts.status)
 	defer task.Background(context.WithoutCancel(ctx), parts.drainTasks...)()
 	defer task.Background(ctx, parts.tasks...)()

@@ -43,7 +43,7 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *
 	name := outbox.Outbox.Name
 	options := s.o
 	options.Config, options.Logger, options.Notify = &outbox.Config, advice.Invocation{Outbox: name}.Logger(s.o.Logger.With("outbox", name)), nil
-	a := newApp(options, &s.logins)
+	a := newApp(options, &s.logins, s.shared)
 	a.arrivals = arrivals
 	a.processLog, a.wake, a.metricsExposed = s.log, make(wakeups, 1), s.host.metricsExposed(s.o.Config)
 	a.claimTable = func(ctx context.Context, table store.Queue) (func(), error) {
@@ -83,7 +83,7 @@ func (o *supervised) keepRunning(ctx context.Context) {
 		began := time.Now()
 		var err error
 		if !prepared {
-			err = o.prepare(ctx)
+			err = o.prepare()
 		}
 		if err == nil {
 			prepared, err = true, o.withListedAdvice(o.work(ctx))

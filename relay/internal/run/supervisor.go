@@ -42,6 +42,7 @@ type supervisor struct {
 	refused     prometheus.Gauge
 	slots       abandonedSlots
 	logins      settings.Logins
+	shared      *share.Set
 	tables      roster.TableOwners
 	discovery   *condition.Tracker
 	running     sync.WaitGroup
@@ -55,7 +56,7 @@ type supervisor struct {
 func newSupervisor(o Options) *supervisor {
 	o = o.withDefaults()
 	s := &supervisor{o: o, log: o.Logger.With("relay", o.Config.Relay.Name), registry: prometheus.NewRegistry(), outboxes: map[string]*supervised{},
-		slots: newAbandonedSlots(), discovery: condition.NewTracker(nil),
+		slots: newAbandonedSlots(), shared: &share.Set{Connections: sharedConnections}, discovery: condition.NewTracker(),
 		refused: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_discovery_problems",
 			Help: "Number of discover entries whose latest search failed, plus the number of refused tenants."})}
 	s.registerers = []prometheus.Registerer{s.registry}
@@ -72,7 +73,7 @@ func (s *supervisor) run(ctx context.Context) error {
 	p := process{shown: shown, console: s.startConsole, host: s.host}
 	return p.serve(ctx, s.o, func(ctx context.Context, address string) (string, error) {
 		s.log.Info("postrider starting", "version", s.o.Version, "http", address, "entries", len(s.o.Config.Outboxes()))
-		return "nothing is due for this relay", s.supervise(share.With(ctx, &share.Set{Connections: sharedConnections}))
+		return "nothing is due for this relay", s.supervise(ctx)
 	})
 }
 
@@ -152,7 +153,7 @@ func (s *supervisor) reconcile(ctx context.Context, list *roster.Roster) []error
 		case current == nil:
 			if starting = append(starting, o); o.Entry != nil {
 				arrivals[o.Entry] = cmp.Or(arrivals[o.Entry], &store.Arrivals{Entry: *o.Entry, Locator: verify.Locator})
-				tenant := &store.Target{Config: o.Config, Cluster: cluster.New(o.Kafka, &s.logins, nil)}
+				tenant := store.Target{Config: o.Config, Cluster: cluster.New(o.Kafka, &s.logins, nil)}.Sharing(s.shared)
 				arrivals[o.Entry].Tenants = append(arrivals[o.Entry].Tenants, tenant)
 			}
 		case current.o.Config == &o.Config: // otherwise its successor starts once it has stopped

@@ -31,7 +31,7 @@ const (
 
 // startConsole serves the list of outboxes, and below it a console for each.
 func (s *supervisor) startConsole(ctx context.Context, server *endpoints.Server, control *access.Control) (stop func()) {
-	ctx = share.With(ctx, &share.Set{Connections: consoleConnections})
+	pools := &share.Set{Connections: consoleConnections}
 	var mu sync.Mutex
 	var summaries []ops.Summary
 	var at time.Time
@@ -48,7 +48,7 @@ func (s *supervisor) startConsole(ctx context.Context, server *endpoints.Server,
 			},
 			Open: func(name, prefix string) *console.Server {
 				if o := s.find(name); o != nil {
-					return o.openConsole(ctx, control, prefix)
+					return o.openConsole(ctx, control, prefix, pools)
 				}
 				return nil
 			},
@@ -59,11 +59,11 @@ func (s *supervisor) startConsole(ctx context.Context, server *endpoints.Server,
 }
 
 // openConsole returns nil once the outbox has stopped.
-func (o *supervised) openConsole(ctx context.Context, control *access.Control, prefix string) *console.Server {
+func (o *supervised) openConsole(ctx context.Context, control *access.Control, prefix string, pools *share.Set) *console.Server {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.console == nil && !o.stopped {
-		o.console, o.closeConsole = o.newConsole(ctx, control, prefix)
+		o.console, o.closeConsole = o.newConsole(ctx, control, prefix, pools)
 	}
 	return o.console
 }

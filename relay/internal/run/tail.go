@@ -11,7 +11,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/cdc/tail"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -44,8 +43,8 @@ func (a *app) tail(table *openTable, r *engine.Relay) task.Task {
 }
 
 // probes reports whether probeTable applies to the table.
-func (a *app) probes(ctx context.Context, queue store.Queue) bool {
-	if share.From(ctx) == nil || a.cfg.Relay.Source == config.SourceTail || a.o.UntilDrained {
+func (a *app) probes(queue store.Queue) bool {
+	if a.cfg.Shared == nil || a.cfg.Relay.Source == config.SourceTail || a.o.UntilDrained {
 		return false
 	}
 	table := queue.SQL()
@@ -55,7 +54,7 @@ func (a *app) probes(ctx context.Context, queue store.Queue) bool {
 // probeTable lets one query for all outboxes of the database wake r, so that an idle table is rarely polled.
 func (a *app) probeTable(queue store.Queue, r *engine.Relay) task.Task {
 	table := queue.SQL()
-	probed := tail.Table{Database: dburl.Scope(a.cfg.StoreURL()), Query: table.Query,
+	probed := tail.Table{Database: dburl.Scope(a.cfg.StoreURL()), Query: table.Query, Shared: a.cfg.Shared,
 		HighestID: fmt.Sprintf("SELECT %[1]s FROM %[2]s ORDER BY %[1]s DESC LIMIT 1", cmp.Or(table.ID, table.Row), table.Table)}
 	f := &tail.Follower{Watch: probed.Watch, Counts: queue.Counts, Poller: probedPoller{r, a}, Wake: a.wake.signal, IdleAfter: tail.ProbeIdleAfter,
 		Report: func(error) {}, Logger: slog.New(slog.DiscardHandler)} // the poller reports the database's errors

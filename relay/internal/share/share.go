@@ -1,12 +1,8 @@
-// Package share lets the outboxes of one process use the same connections and memory. The process puts a Set into
-// the context with which it opens and runs them. Without a Set, every resource is private.
-//
-// It cannot be an argument, because it has to pass through released signatures such as engine.Relay.Run and each
-// database's TableAccess.
+// Package share lets the outboxes of one process use the same connections and memory. The process passes a Set to all
+// that it opens for them. With a nil Set, every resource is private.
 package share
 
 import (
-	"context"
 	"reflect"
 	"sync"
 	"time"
@@ -33,21 +29,9 @@ type resource struct {
 	users int
 }
 
-type setKey struct{}
-
-// With returns a context whose outboxes share the set.
-func With(ctx context.Context, s *Set) context.Context { return context.WithValue(ctx, setKey{}, s) }
-
-// From returns nil for an outbox that has its process to itself.
-func From(ctx context.Context) *Set {
-	s, _ := ctx.Value(setKey{}).(*Set)
-	return s
-}
-
 // Get returns the resource of type T with that key, and opens it for its first user. The last release closes it.
 // open must not block.
-func Get[T any](ctx context.Context, key string, open func() (value T, close func(), err error)) (value T, release func(), err error) {
-	s := From(ctx)
+func Get[T any](s *Set, key string, open func() (value T, close func(), err error)) (value T, release func(), err error) {
 	if s == nil {
 		s = new(Set)
 	}
@@ -81,8 +65,8 @@ func Get[T any](ctx context.Context, key string, open func() (value T, close fun
 }
 
 // Interval is the time between runs of a periodic task, which is longer where many outboxes each have one.
-func Interval(ctx context.Context, alone time.Duration) time.Duration {
-	if From(ctx) != nil {
+func (s *Set) Interval(alone time.Duration) time.Duration {
+	if s != nil {
 		return 4 * alone
 	}
 	return alone

@@ -11,13 +11,13 @@ import (
 
 func TestAResourceIsClosedByItsLastUser(t *testing.T) {
 	open := 0
-	get := func(ctx context.Context) func() {
-		_, release, err := Get(ctx, "key", func() (int, func(), error) { open++; return 0, func() { open-- }, nil })
+	get := func(s *Set) func() {
+		_, release, err := Get(s, "key", func() (int, func(), error) { open++; return 0, func() { open-- }, nil })
 		require.NoError(t, err)
 		return release
 	}
-	ctx := With(t.Context(), new(Set))
-	first, second, private := get(ctx), get(ctx), get(t.Context())
+	s := new(Set)
+	first, second, private := get(s), get(s), get(nil)
 	require.Equal(t, 2, open)
 	private()
 	first()
@@ -59,13 +59,13 @@ func TestSlowOutboxesLeaveHalfOfThePool(t *testing.T) {
 
 func TestATaskThatHangsLosesItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, began := With(t.Context(), new(Set)), time.Now()
+		ctx, s, began := t.Context(), new(Set), time.Now()
 		for range atOnce {
-			defer Turn(ctx, "open")()
+			defer s.Turn(ctx, "open")()
 		}
-		Turn(ctx, "another")()
+		s.Turn(ctx, "another")()
 		require.Zero(t, time.Since(began))
-		Turn(ctx, "open")()
+		s.Turn(ctx, "open")()
 		require.Equal(t, longestTurn, time.Since(began))
 	})
 }

@@ -17,8 +17,8 @@ type turns chan struct{}
 
 // Turn staggers tasks that open connections of their own, and waits until one with that key may begin. It returns at
 // once without a Set, or when ctx ends.
-func Turn(ctx context.Context, key string) (done func()) {
-	t, release, _ := Get(ctx, key, func() (turns, func(), error) { return make(turns, atOnce), func() {}, nil })
+func (s *Set) Turn(ctx context.Context, key string) (done func()) {
+	t, release, _ := Get(s, key, func() (turns, func(), error) { return make(turns, atOnce), func() {}, nil })
 	free, err := take(ctx, t)
 	if err != nil {
 		return release

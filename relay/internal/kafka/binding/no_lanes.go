@@ -7,7 +7,6 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -108,7 +107,7 @@ func (n *NoLanes) Keep(ctx context.Context) {
 		return
 	}
 	for sampledAt := time.Now(); task.Sleep(ctx, saveEvery); n.save(ctx, guardTimeout) {
-		if time.Since(sampledAt) > share.Interval(ctx, resampleEvery) {
+		if time.Since(sampledAt) > n.guard.topic.Conn.Options.Shared.Interval(resampleEvery) {
 			sampledAt = time.Now()
 			n.resample(ctx)
 		}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/kafka/control"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -43,12 +42,12 @@ func (g *Guard) Watch(ctx context.Context, member Member) error {
 	defer g.stopped.Store(g.topic.Conn.Config.InstanceID != "") // The lanes are committed once more as the relay leaves.
 	var changedAt, checkedAt time.Time
 	generation := int32(-1)
-	for task.Sleep(ctx, share.Interval(ctx, originEvery)) {
+	for task.Sleep(ctx, g.topic.Conn.Options.Shared.Interval(originEvery)) {
 		previous := generation
 		if generation = member.Generation(); g.refreshSite(ctx, member) || generation != previous {
 			changedAt = time.Now()
 		}
-		if time.Since(changedAt) > vigilantFor && time.Since(checkedAt) < share.Interval(ctx, rivalsEvery) {
+		if time.Since(changedAt) > vigilantFor && time.Since(checkedAt) < g.topic.Conn.Options.Shared.Interval(rivalsEvery) {
 			continue
 		}
 		checkedAt = time.Now()

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
+	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // Properties is config.Properties.
@@ -29,6 +30,8 @@ type Properties interface {
 // readers need different clients. It is safe for concurrent use.
 type Access struct {
 	*source
+	Shared *share.Set // It is nil unless Sharing has set it.
+
 	network   *conn.Network // It is nil unless Linked has set it.
 	connLog   *slog.Logger
 	shortIdle bool
@@ -98,6 +101,12 @@ func (a Access) ShortIdle() *Access {
 	return &a
 }
 
+// Sharing returns an Access for one of several outboxes in a process.
+func (a Access) Sharing(s *share.Set) *Access {
+	a.Shared = s
+	return &a
+}
+
 // Connect makes no request. The caller closes the Conn.
 func (a *Access) Connect(o conn.Options) (*conn.Conn, error) {
 	parsed, _, err := a.Settings()
@@ -107,7 +116,7 @@ func (a *Access) Connect(o conn.Options) (*conn.Conn, error) {
 	if a.shortIdle {
 		parsed.IdleTimeout = cmp.Or(parsed.IdleTimeout, 20*time.Second)
 	}
-	o.Logger = cmp.Or(o.Logger, a.connLog)
+	o.Logger, o.Shared = cmp.Or(o.Logger, a.connLog), a.Shared
 	return conn.New(parsed, a.network, o)
 }
 

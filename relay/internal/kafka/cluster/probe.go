@@ -25,7 +25,7 @@ type Gauge interface{ SetKafkaUp(bool) }
 // Probe keeps a gauge current until ctx ends. The producers cannot tell, because an idle or standby relay sends nothing.
 // Outboxes that pass the same key share one client.
 func (a *Access) Probe(ctx context.Context, key string, gauge Gauge, log *slog.Logger) {
-	p, release, _ := share.Get(ctx, key, func() (*probe, func(), error) {
+	p, release, _ := share.Get(a.Shared, key, func() (*probe, func(), error) {
 		p := &probe{gauges: map[Gauge]bool{}}
 		return p, task.Background(context.WithoutCancel(ctx), func(ctx context.Context) {
 			if err := a.WithClient(ctx, func(client *kgo.Client) error { p.run(ctx, client); return nil }, kgo.DisableClientMetrics()); err != nil {

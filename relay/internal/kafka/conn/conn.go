@@ -18,6 +18,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
+	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // Options are the settings that are not client properties. The zero value works.
@@ -44,6 +45,8 @@ type Options struct {
 	// OnThrottle, if set, is called with each pause that a broker imposes for a quota. It may be called
 	// concurrently and must not block.
 	OnThrottle func(pause time.Duration)
+	// Shared is what the outboxes of a list have in common. It is nil for an outbox that has its process to itself.
+	Shared *share.Set
 }
 
 // CreateTopics says how missing topics are created. The zero value creates none. A field that is 0 beside one that is not

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -25,7 +24,7 @@ func (t *Topic) NoticeError(err error) {
 // AwaitDeletion returns true once the topic is missing or has another id, and false when ctx ends. Brokers identify a
 // topic by its id, so they would reject this relay's commits forever.
 func (t *Topic) AwaitDeletion(ctx context.Context) bool {
-	tick := time.NewTicker(share.Interval(ctx, 5*time.Second))
+	tick := time.NewTicker(t.Conn.Options.Shared.Interval(5 * time.Second))
 	defer tick.Stop()
 	for {
 		select {

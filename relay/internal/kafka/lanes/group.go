@@ -38,7 +38,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
-	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // Hooks reports what happens in the group, for metrics. Its methods are called one after the other and must not block.
@@ -109,7 +108,6 @@ func (g *Group) Close() {
 func (g *Group) Run(ctx context.Context, k event.LaneKeeper) error {
 	defer g.Close()
 	g.keeper.LaneKeeper = k
-	g.standby.manyOutboxes = share.From(ctx) != nil
 	for ctx.Err() == nil {
 		if err := g.prepare(ctx); err != nil || ctx.Err() != nil {
 			return err
@@ -127,7 +125,7 @@ func (g *Group) Run(ctx context.Context, k event.LaneKeeper) error {
 func (g *Group) participate(ctx context.Context) (topicDeleted bool, err error) {
 	connected, disconnect := context.WithCancel(context.WithoutCancel(ctx))
 	defer disconnect()
-	client, err := kgo.NewClient(g.topic.Conn.ClientOptions(append(g.memberOptions(ctx), kgo.WithContext(connected), settings.AnyRequestSize())...)...)
+	client, err := kgo.NewClient(g.topic.Conn.ClientOptions(append(g.memberOptions(), kgo.WithContext(connected), settings.AnyRequestSize())...)...)
 	if err != nil {
 		return false, fmt.Errorf("create the group client: %w", err)
 	}

@@ -10,14 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Heartbeat is how soon a relay learns of a rebalance. Among many outboxes it is four times as long.
 const Heartbeat = 400 * time.Millisecond
 
-func (g *Group) memberOptions(ctx context.Context) []kgo.Opt {
+func (g *Group) memberOptions() []kgo.Opt {
 	c, name, timeout := g.topic.Conn, g.topic.Name, g.topic.SessionTimeout
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(slices.Concat(c.Config.Seeds, c.Network.Seeds())...), // The client may outlive every broker that is known now.
@@ -28,7 +27,7 @@ func (g *Group) memberOptions(ctx context.Context) []kgo.Opt {
 		kgo.DisableAutoCommit(),
 		kgo.SessionTimeout(timeout),
 		kgo.RebalanceTimeout(g.keeper.drainTimeout + 10*time.Second),
-		kgo.HeartbeatInterval(min(share.Interval(ctx, Heartbeat), timeout/4)),
+		kgo.HeartbeatInterval(min(c.Options.Shared.Interval(Heartbeat), timeout/4)),
 		// An unresponsive coordinator must be noticed before the session expires.
 		kgo.RequestTimeoutOverhead(timeout/4 + min(c.Stretch(0), timeout/2)),
 		kgo.OnPartitionsAssigned(func(_ context.Context, client *kgo.Client, m map[string][]int32) { g.onAssigned(client, m[name]) }),

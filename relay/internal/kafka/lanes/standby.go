@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
 )
@@ -27,13 +26,12 @@ const repeatOffer = time.Minute
 // standby keeps this relay's offer current, and asks for a rebalance when that should move lanes.
 type standby struct {
 	Standbys
-	group        *Group
-	manyOutboxes bool
-	takeovers    attempts.Counter
-	failing      atomic.Bool
-	declines     atomic.Bool           // See Group.DeclineLanes.
-	wanted       atomic.Int64          // It is scaler.wanted.
-	offered      atomic.Pointer[offer] // The latest that the leader was sent.
+	group     *Group
+	takeovers attempts.Counter
+	failing   atomic.Bool
+	declines  atomic.Bool           // See Group.DeclineLanes.
+	wanted    atomic.Int64          // It is scaler.wanted.
+	offered   atomic.Pointer[offer] // The latest that the leader was sent.
 }
 
 // DeclineLanes keeps this relay from taking lanes away from one that works. It still gets those that nobody else can serve.
@@ -53,7 +51,7 @@ func (s *standby) current() offer {
 	assigned, _, _ := s.group.Ownership.assignment()
 	return offer{
 		active: max(s.MinActive, int(s.wanted.Load())), unable: s.databaseDown() || s.failing.Load() || s.declines.Load() && len(assigned) == 0,
-		woken: s.Woken != nil && s.Woken.Load(), manyOutboxes: s.manyOutboxes,
+		woken: s.Woken != nil && s.Woken.Load(), manyOutboxes: s.group.topic.Conn.Options.Shared != nil,
 	}
 }
 
@@ -70,7 +68,7 @@ func (s *standby) run(ctx context.Context, rebalance func()) {
 		return min(members, int(topic.Lanes)), active // More relays than lanes cannot help.
 	}
 	work := attempts.Watch{Limit: cmp.Or(s.FailingAfter, 30*time.Second)}
-	for askAt := time.Now().Add(topic.SessionTimeout); task.Sleep(ctx, share.Interval(ctx, time.Second)); {
+	for askAt := time.Now().Add(topic.SessionTimeout); task.Sleep(ctx, topic.Conn.Options.Shared.Interval(time.Second)); {
 		now := load{at: time.Now(), lanes: len(s.group.Ownership.inPhase(owned))}
 		now.marked, now.caughtUp = s.group.keeper.Load()
 		scale.observe(now, census)

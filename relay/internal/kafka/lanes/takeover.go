@@ -13,7 +13,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
 )
@@ -35,7 +34,7 @@ const (
 
 // maintain takes lanes over as they are assigned, and commits the offsets of idle lanes, until ctx ends.
 func (g *Group) maintain(ctx context.Context) {
-	tick := time.NewTicker(share.Interval(ctx, commitEvery))
+	tick := time.NewTicker(g.topic.Conn.Options.Shared.Interval(commitEvery))
 	defer tick.Stop()
 	// One of these is nil at any time, so that an idle relay has no retire timer running.
 	var retire <-chan time.Time

@@ -12,7 +12,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
-	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // unmarkedWriter gives each such row a progress record of its own, so that its transaction's record and slot can be reused.
@@ -53,7 +52,7 @@ func (w *unmarkedWriter) run(ctx context.Context) {
 	for {
 		select {
 		case <-w.source.UnmarkedChanged():
-		case <-time.After(share.Interval(ctx, 5*time.Second)):
+		case <-time.After(w.topic.Conn.Options.Shared.Interval(5 * time.Second)):
 		case <-ctx.Done():
 			return
 		}

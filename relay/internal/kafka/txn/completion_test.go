@@ -37,7 +37,7 @@ func TestCompletion_PartitionsAreAddedUntilTheCoordinatorHasAnswered(t *testing.
 			seed := k.ListenAddrs()[0]
 			lanes := newLanes(t, seed, 1)
 			lanes.useInline = true
-			p := openTx(t, seed, lanes, conn.Options{ResponseTimeout: time.Minute})
+			p := openTx(t, seed, lanes, conn.Options{ResponseTimeout: time.Minute, Shared: &share.Set{}})
 			adds, ids := countRequests(k, kmsg.AddPartitionsToTxn), countRequests(k, kmsg.InitProducerID)
 			var asked, astray atomic.Int32
 			var id atomic.Value
@@ -56,7 +56,7 @@ func TestCompletion_PartitionsAreAddedUntilTheCoordinatorHasAnswered(t *testing.
 				return r.ResponseKind(), nil, true
 			})
 			send := func(value string) { // Among many outboxes, a producer has only one id.
-				w := kafkatest.Begin(share.With(t.Context(), &share.Set{}), p, kafkatest.Row("t", "k", value, 0))
+				w := kafkatest.Begin(t.Context(), p, kafkatest.Row("t", "k", value, 0))
 				w.Await(t, 1)
 				require.Nil(t, w.Result(0).Failure)
 			}

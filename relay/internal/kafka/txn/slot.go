@@ -14,7 +14,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/kafka/txnguard"
-	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // Slots is how many transactions of a flow may be committed but not yet marked. Three keep the brokers busy. With six, an id
@@ -69,9 +68,9 @@ func (p *Producer) transactionTimeout(bytes int64) time.Duration {
 
 // bestSlot swaps a slot for the free one that was used last, among those whose markers have been written. A client that is
 // used often keeps its request buffers, and slots that are never needed never connect.
-func (p *Producer) bestSlot(ctx context.Context, s *slot) *slot {
+func (p *Producer) bestSlot(s *slot) *slot {
 	// Among many outboxes, another client for each costs more than waiting for the markers.
-	slowToConnect := share.From(ctx) != nil || p.conn.Network.Delay(1, 0) >= 250*time.Millisecond
+	slowToConnect := p.conn.Options.Shared != nil || p.conn.Network.Delay(1, 0) >= 250*time.Millisecond
 	usable := func(s *slot) bool { return s.connected() && (slowToConnect || time.Since(s.endedAt) > 5*markerDelay) }
 	for n := len(p.free); n > 0; n-- {
 		other := <-p.free

@@ -55,7 +55,7 @@ func (t *term) Commit(ctx context.Context, records []event.Record, checkpoint []
 	w.plan(ctx)
 	select {
 	case s := <-t.free:
-		s = t.bestSlot(ctx, s)
+		s = t.bestSlot(s)
 		defer func() { t.free <- s }()
 		return results, t.send(ctx, w, s, checkpoint)
 	case <-ctx.Done():

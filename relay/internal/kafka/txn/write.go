@@ -66,7 +66,7 @@ func (w *write) run(ctx context.Context) {
 	}
 	select {
 	case s := <-w.free:
-		s = w.bestSlot(ctx, s)
+		s = w.bestSlot(s)
 		if w.madeProgress(); !w.send(ctx, s) {
 			w.free <- s
 		}

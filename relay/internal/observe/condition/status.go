@@ -2,12 +2,12 @@ package condition
 
 import "time"
 
-// The states of a Source. Package api documents them.
+// States of a relay that follows the database's change log.
 const (
 	SourceTailing  = "tailing"
-	SourceFallback = "fallback"
-	SourceSnapshot = "snapshot"
-	SourceLost     = "lost"
+	SourceFallback = "fallback" // polling because the log is unavailable
+	SourceSnapshot = "snapshot" // publishing the rows that existed at the first start
+	SourceLost     = "lost"     // the log no longer holds the stored position
 	SourceStandby  = "standby"
 )
 

@@ -7,24 +7,16 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// Gauges are the metrics that show a part of the condition. *api.Metrics implements it.
-type Gauges interface {
-	SetSource(state, detail string)
-	SetStalled(reason string)
-}
-
 // Tracker holds a Condition. It is safe for concurrent use.
 type Tracker struct {
-	gauges Gauges
-
 	mu     sync.Mutex
 	now    Condition
 	engine func() event.Status
 }
 
-// NewTracker begins in the phase Starting. Only SetSource and SetStalled need the gauges.
-func NewTracker(gauges Gauges) *Tracker {
-	return &Tracker{gauges: gauges, now: Condition{Checks: ErrUnchecked}}
+// NewTracker begins in the phase Starting.
+func NewTracker() *Tracker {
+	return &Tracker{now: Condition{Checks: ErrUnchecked}}
 }
 
 // Get queries no server.
@@ -62,12 +54,10 @@ func (t *Tracker) SetChecks(err error) { t.update(func(c *Condition) { c.Checks 
 
 // SetSource sets Condition.Source.
 func (t *Tracker) SetSource(state, trouble string) {
-	t.gauges.SetSource(state, trouble)
 	t.update(func(c *Condition) { c.Source = Source{state, trouble} })
 }
 
 // SetStalled sets Condition.Stalled.
 func (t *Tracker) SetStalled(reason string) {
-	t.gauges.SetStalled(reason)
 	t.update(func(c *Condition) { c.Stalled = reason })
 }

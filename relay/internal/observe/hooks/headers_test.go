@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/record"
 )
@@ -19,7 +20,7 @@ import (
 func TestCredentialWarningsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		hooks := &Headers{Metrics: metrics.NewMetrics("", ""), Log: slog.New(slog.NewTextHandler(&log, nil))}
+		hooks := &Headers{Metrics: metrics.New("", "", condition.NewTracker().Get), Log: slog.New(slog.NewTextHandler(&log, nil))}
 		for interval := 1; interval <= 2; interval++ {
 			for i := range 100 {
 				hooks.Failed(&event.Event{Headers: []event.Header{{Name: fmt.Sprint(i, "-token")}}}, &event.Failure{}, event.StateDead)
@@ -32,7 +33,7 @@ func TestCredentialWarningsAreRateLimited(t *testing.T) {
 
 func TestDroppedCloudEventsHeadersAreLogged(t *testing.T) {
 	var log strings.Builder
-	hooks := &Headers{Metrics: metrics.NewMetrics("", ""), Log: slog.New(slog.NewTextHandler(&log, nil)), Record: config.Record{Profile: record.ProfileCloudEventsBinary}}
+	hooks := &Headers{Metrics: metrics.New("", "", condition.NewTracker().Get), Log: slog.New(slog.NewTextHandler(&log, nil)), Record: config.Record{Profile: record.ProfileCloudEventsBinary}}
 	headers, err := event.DecodeHeaders([]byte(`{"ce_id":"from-the-row","ce_type":"Paid","ce_datacontenttype":"text/plain","ce_tenant":"eu"}`))
 	require.NoError(t, err)
 	hooks.Sent(&event.Event{ID: "7", Headers: headers}, event.Receipt{}, 0, 0)

@@ -2,34 +2,14 @@
 package metrics
 
 import (
-	"cmp"
-	"context"
-	"errors"
-	"log/slog"
 	"runtime"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
-)
-
-// Counter counts rows of the table; event.Admin has it.
-type Counter interface {
-	Counts(ctx context.Context, bound int) (event.Counts, error)
-}
-
-// countBound is where counting rows stops: a count over a big table is how consoles die.
-const countBound = 10_000
-
-// countEvery is how long a count is served from memory; countTimeout ends one that takes too long.
-const (
-	countEvery   = 5 * time.Second
-	countTimeout = 5 * time.Second
 )
 
 // Metrics implements event.Hooks and serves the contract's metric names. The zero value is not usable.
@@ -49,7 +29,6 @@ type Metrics struct {
 	takeover  prometheus.Histogram
 	kafkaUp   *prometheus.GaugeVec // a vector without labels is absent until it is set
 	unknown   *prometheus.GaugeVec
-	stall     atomic.Value // its description, a string
 
 	counts      *cachedCounts
 	retention   retentionMetrics
@@ -57,9 +36,8 @@ type Metrics struct {
 	retainedLog *prometheus.GaugeVec
 }
 
-// NewMetrics registers everything with a registry of its own. version and revision label
-// outbox_build_info.
-func NewMetrics(version, revision string) *Metrics {
+// New registers everything with a registry of its own. version and revision label outbox_build_info.
+func New(version, revision string, now func() condition.Condition) *Metrics {
 	m := &Metrics{
 		registry: prometheus.NewRegistry(),
 		success:  counter("outbox_publish_success_total", "Events acknowledged by all in-sync replicas."),
@@ -82,7 +60,7 @@ func NewMetrics(version, revision string) *Metrics {
 			Help: "Rows that are never sent because their status is NULL or not in outbox.states; counting stops at 1,000."}, nil),
 		credentials: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "outbox_credential_headers_total",
 			Help: "Headers of sent or dead events whose name suggests a credential, by whether they were kept out of Kafka."}, []string{"denied"}),
-		counts: &cachedCounts{},
+		counts: &cachedCounts{now: now},
 	}
 	info := prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_build_info",
 		Help:        "Always 1; the labels identify the build.",
@@ -90,10 +68,9 @@ func NewMetrics(version, revision string) *Metrics {
 	info.Set(1)
 	m.credentials.WithLabelValues("false") // start at 0, so that increase() sees the first header
 	m.credentials.WithLabelValues("true")
-	m.stall.Store("")
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "outbox_stalled",
 		Help: "1 if events that could be sent, or unread log, have waited for 30 seconds without any progress, otherwise 0."},
-		func() float64 { return oneIf(m.stall.Load() != "") }))
+		func() float64 { return oneIf(now().Stalled != "") }))
 	m.retainedLog = newRetainedLog(m.registry)
 	m.retention = newRetentionMetrics(m.registry)
 	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.fenced, m.throttle, m.rebalance, m.takeover, m.kafkaUp, m.unknown, m.credentials, info, m.counts)
@@ -166,9 +143,6 @@ func (m *Metrics) SetUnknownStatus(rows int64) {
 	m.unknown.WithLabelValues().Set(float64(rows))
 }
 
-// SetStalled sets outbox_stalled and the status document. reason is empty unless the outbox is stalled.
-func (m *Metrics) SetStalled(reason string) { m.stall.Store(reason) }
-
 func oneIf(b bool) float64 {
 	if b {
 		return 1
@@ -177,145 +151,3 @@ func oneIf(b bool) float64 {
 }
 
 var _ event.Hooks = (*Metrics)(nil)
-
-// Watch makes the gauges of table and relay follow c and status from now on; either may be replaced
-// by a later call. log may be nil.
-func (m *Metrics) Watch(c Counter, status func() event.Status, log *slog.Logger) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	m.counts.watch(c, status, log)
-}
-
-// cachedCounts collects the gauges. Counting asks the database, so scrapes share one answer.
-type cachedCounts struct {
-	mu      sync.Mutex
-	counter Counter
-	status  func() event.Status
-	log     *slog.Logger
-	last    event.Counts
-	lastOK  bool
-	at      time.Time
-	swept   int64 // by counters of before
-
-	source atomic.Pointer[condition.Source] // not under mu, which is held while counting
-}
-
-// sweeper is a Counter that also knows what reading had missed.
-type sweeper interface{ SweepFound() int64 }
-
-// found is what sweeps have found so far. It must be called with the lock held.
-func (c *cachedCounts) found() int64 {
-	if s, ok := c.counter.(sweeper); ok {
-		return c.swept + s.SweepFound()
-	}
-	return c.swept
-}
-
-func (c *cachedCounts) watch(counter Counter, status func() event.Status, log *slog.Logger) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.swept = c.found()
-	c.counter, c.status, c.log, c.at = counter, status, log, time.Time{}
-}
-
-func desc(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc(name, help, labels, nil)
-}
-
-var (
-	descDatabase  = desc("outbox_database_up", "1 if the latest count of the outbox table succeeded, otherwise 0.")
-	descPending   = desc("outbox_pending_count", "Events waiting to be sent (NEW and SENDING), except scheduled ones; counting stops at 10,000.")
-	descScheduled = desc("outbox_scheduled_count", "NEW events that are scheduled for later; counting stops at 10,000.")
-	descFailed    = desc("outbox_failed_count", "FAILED events awaiting a retry; counting stops at 10,000.")
-	descDead      = desc("outbox_dead_count", "DEAD events that an operator must retry or discard; counting stops at 10,000.")
-	descTruncated = desc("outbox_counts_truncated", "1 if the count for a state (pending, scheduled, failed or dead) reached its limit.", "state")
-	descAge       = desc("outbox_oldest_pending_age_seconds", "Age, by the database clock, of the oldest event that is neither SENT nor DEAD; a scheduled event counts from its due time.")
-	descBlocked   = desc("outbox_blocked_keys", "Keys blocked by a failed, dead or claimed event, or by a future-dated one.")
-	descFlight    = desc("outbox_in_flight_events", "Events read and not yet settled.")
-	descBytes     = desc("outbox_in_flight_bytes", "Bytes of events read and not yet settled.")
-	descUnmarked  = desc("outbox_unmarked_events", "Rows whose status update the database rejected; only the update is retried. Reading pauses at 10,000.")
-	descLate      = desc("outbox_late_records", "Records whose acknowledgement is overdue.")
-	descSwept     = desc("outbox_sweep_found_total", "Events missed by polling and found by the background sweep. Indicates a bug unless rows were reset to NEW with SQL.")
-	descSource    = desc("outbox_source_state", "1 for the relay's current state (starting, standby, polling, tailing, fallback, snapshot or lost), otherwise 0.", "state")
-)
-
-// Describe implements prometheus.Collector.
-func (c *cachedCounts) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descDatabase, descPending, descScheduled, descFailed, descDead, descTruncated, descAge, descBlocked,
-		descFlight, descBytes, descLate, descUnmarked, descSwept, descSource} {
-		ch <- d
-	}
-}
-
-// Collect implements prometheus.Collector. Gauges of the table are left out while the database does
-// not answer: a stale number would look like a healthy one.
-func (c *cachedCounts) Collect(ch chan<- prometheus.Metric) {
-	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
-	}
-	n, up := c.get()
-	gauge(descDatabase, oneIf(up))
-	if up {
-		gauge(descPending, float64(n.New.Value+n.Sending.Value))
-		gauge(descScheduled, float64(n.Scheduled.Value))
-		gauge(descFailed, float64(n.Failed.Value))
-		gauge(descDead, float64(n.Dead.Value))
-		gauge(descAge, n.OldestPendingAge.Seconds())
-		gauge(descTruncated, truncated(n.New, n.Sending), "pending")
-		gauge(descTruncated, truncated(n.Scheduled), "scheduled")
-		gauge(descTruncated, truncated(n.Failed), "failed")
-		gauge(descTruncated, truncated(n.Dead), "dead")
-	}
-	c.mu.Lock()
-	status, swept := c.status, c.found()
-	c.mu.Unlock()
-	ch <- prometheus.MustNewConstMetric(descSwept, prometheus.CounterValue, float64(swept))
-	state := "starting"
-	if status != nil {
-		s := status()
-		gauge(descBlocked, float64(s.BlockedKeys))
-		gauge(descFlight, float64(s.InFlight))
-		gauge(descBytes, float64(s.FlightBytes))
-		gauge(descLate, float64(s.Late))
-		gauge(descUnmarked, float64(s.Unmarked))
-		switch {
-		case s.Active:
-			state = "polling"
-		case s.StandbyFor != "":
-			state = "standby"
-		}
-	}
-	state = cmp.Or(c.source.Load(), new(condition.Source)).Refine(state)
-	for _, name := range []string{"starting", SourceStandby, "polling", SourceTailing, SourceFallback, SourceSnapshot, SourceLost} {
-		gauge(descSource, oneIf(name == state), name)
-	}
-}
-
-func truncated(cs ...event.Count) float64 {
-	for _, c := range cs {
-		if !c.Exact {
-			return 1
-		}
-	}
-	return 0
-}
-
-func (c *cachedCounts) get() (event.Counts, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.counter == nil {
-		return event.Counts{}, false
-	}
-	if time.Since(c.at) < countEvery {
-		return c.last, c.lastOK
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), countTimeout)
-	defer cancel()
-	n, err := c.counter.Counts(ctx, countBound)
-	if err != nil && !errors.Is(err, context.Canceled) {
-		c.log.Warn("cannot count the backlog for metrics", "error", err.Error())
-	}
-	c.last, c.lastOK, c.at = n, err == nil, time.Now()
-	return c.last, c.lastOK
-}

@@ -12,10 +12,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
+	"github.com/postrider/postrider/relay/internal/observe/endpoints"
 	"github.com/postrider/postrider/relay/internal/observe/metrics"
 )
 
@@ -29,7 +32,6 @@ type counter struct {
 	swept  int64
 }
 
-// SweepFound makes it one that sweeps.
 func (c *counter) SweepFound() int64 { return c.swept }
 
 func (c *counter) Counts(context.Context, int) (event.Counts, error) {
@@ -37,25 +39,30 @@ func (c *counter) Counts(context.Context, int) (event.Counts, error) {
 	return c.counts, c.err
 }
 
+var silence = slog.New(slog.DiscardHandler)
+
 type server struct {
-	*metrics.Server
+	*endpoints.Server
+	tracker *condition.Tracker
 	metrics *metrics.Metrics
 	client  *http.Client
 }
 
 func listen(t *testing.T) *server {
 	t.Helper()
-	m := metrics.NewMetrics("v1.2.3", "abc")
-	s, err := metrics.Listen(t.Context(), "127.0.0.1:0", m, slog.New(slog.DiscardHandler))
+	tracker, registry := condition.NewTracker(), prometheus.NewRegistry()
+	m := metrics.New("v1.2.3", "abc", tracker.Get)
+	registry.MustRegister(m.Collector())
+	s, err := endpoints.Listen(t.Context(), "127.0.0.1:0", endpoints.Options{Metrics: registry, Log: silence, Condition: tracker.Get})
 	require.NoError(t, err)
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	t.Cleanup(func() { require.NoError(t, s.Close(context.WithoutCancel(t.Context()))) })
-	return &server{Server: s, metrics: m, client: client}
+	return &server{Server: s, tracker: tracker, metrics: m, client: client}
 }
 
 func (s *server) get(t *testing.T, path string) (code int, body string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.Addr()+path, nil)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.Addr+path, nil)
 	require.NoError(t, err)
 	resp, err := s.client.Do(req)
 	require.NoError(t, err)
@@ -80,16 +87,16 @@ func TestServer_Health(t *testing.T) {
 	code, _ = s.get(t, "/livez")
 	require.Equal(t, http.StatusOK, code, "waiting for servers is no reason to be killed")
 
-	s.WaitForKafka("waiting for Kafka: connection refused")
+	s.tracker.Enter(condition.Waiting, condition.Kafka, errors.New("connection refused"))
 	code, _ = s.get(t, "/readyz")
 	require.Equal(t, http.StatusOK, code, "Kafka down at the start does not fail readiness either")
-	require.Equal(t, "waiting for Kafka: connection refused", s.Status().State)
-	s.Follow(nil, "waiting for the database")
+	require.Equal(t, "waiting for Kafka: connection refused", s.tracker.Get().Status().State)
+	s.tracker.Enter(condition.Waiting, condition.Database, errors.New("no answer"))
 	code, body = s.get(t, "/readyz")
 	require.Equal(t, http.StatusServiceUnavailable, code)
 	require.Contains(t, body, "waiting for the database")
 
-	s.Follow(status, "")
+	s.tracker.Run(status)
 	now := time.Now()
 	st = event.Status{Active: true, LastPoll: now, LastTick: now}
 	code, body = s.get(t, "/readyz?verbose")
@@ -122,7 +129,7 @@ func TestServer_Health(t *testing.T) {
 func TestServer_EndlessRequest(t *testing.T) {
 	t.Parallel()
 	s := listen(t)
-	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", s.Addr())
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", s.Addr)
 	require.NoError(t, err)
 	defer conn.Close()
 	require.NoError(t, conn.SetDeadline(time.Now().Add(20*time.Second)))
@@ -136,13 +143,13 @@ func TestServer_EndlessRequest(t *testing.T) {
 func TestServer_AddressInUse(t *testing.T) {
 	t.Parallel()
 	s := listen(t)
-	_, err := metrics.Listen(t.Context(), s.Addr(), metrics.NewMetrics("", ""), slog.New(slog.DiscardHandler))
+	_, err := endpoints.Listen(t.Context(), s.Addr, s.Options)
 	setup := event.AsSetup(err)
 	require.NotNil(t, setup)
 	require.Equal(t, event.SetupConflict, setup.Kind)
-	require.Contains(t, setup.Error(), s.Addr())
+	require.Contains(t, setup.Error(), s.Addr)
 
-	_, err = metrics.Listen(t.Context(), "192.0.2.1:8080", metrics.NewMetrics("", ""), slog.New(slog.DiscardHandler))
+	_, err = endpoints.Listen(t.Context(), "192.0.2.1:8080", s.Options)
 	setup = event.AsSetup(err)
 	require.NotNil(t, setup)
 	require.Equal(t, event.SetupUsage, setup.Kind, "an address of another machine is nobody's conflict")
@@ -153,11 +160,11 @@ func TestServer_AddressInUse(t *testing.T) {
 func TestServer_Status(t *testing.T) {
 	t.Parallel()
 	s := listen(t)
-	s.Follow(func() event.Status { return event.Status{Active: true, InFlight: 3, Late: 1, LastPoll: time.Now()} }, "")
+	s.tracker.Run(func() event.Status { return event.Status{Active: true, InFlight: 3, Late: 1, LastPoll: time.Now()} })
 	code, body := s.get(t, "/api/v1/status")
 	require.Equal(t, http.StatusOK, code)
 	var doc struct {
-		Relays []metrics.RelayStatus `json:"relays"`
+		Relays []condition.Status `json:"relays"`
 	}
 	require.NoError(t, json.Unmarshal([]byte(body), &doc))
 	require.Len(t, doc.Relays, 1)
@@ -173,7 +180,8 @@ func TestMetrics_ContractNames(t *testing.T) {
 	s := listen(t)
 	c := &counter{counts: event.Counts{New: event.Count{Value: 7, Exact: true}, Sending: event.Count{Value: 2, Exact: true},
 		Failed: event.Count{Value: 10_000}, Dead: event.Count{Value: 1, Exact: true}, OldestPendingAge: 90 * time.Second}}
-	s.metrics.Watch(c, func() event.Status { return event.Status{Active: true, BlockedKeys: 4} }, nil)
+	s.metrics.Watch(c, silence)
+	s.tracker.Run(func() event.Status { return event.Status{Active: true, BlockedKeys: 4} })
 	key := "customer-4711"
 	e := &event.Event{ID: "e-secret", Key: &key, AggregateID: key}
 	s.metrics.Sent(e, event.Receipt{Topic: "orders"}, time.Second, 5*time.Millisecond)
@@ -201,7 +209,7 @@ func TestMetrics_ContractNames(t *testing.T) {
 	}
 	_, _ = s.get(t, "/metrics")
 	require.Equal(t, 1, c.calls, "scrapes share one count")
-	s.metrics.Watch(&counter{swept: 1}, nil, nil)
+	s.metrics.Watch(&counter{swept: 1}, silence)
 	_, body = s.get(t, "/metrics")
 	require.Contains(t, body, "outbox_sweep_found_total 3\n", "a store that is opened anew counts from 0")
 }
@@ -210,7 +218,7 @@ func TestMetrics_ContractNames(t *testing.T) {
 func TestMetrics_SilentDatabase(t *testing.T) {
 	t.Parallel()
 	s := listen(t)
-	s.metrics.Watch(&counter{err: errors.New("no answer")}, nil, nil)
+	s.metrics.Watch(&counter{err: errors.New("no answer")}, silence)
 	_, body := s.get(t, "/metrics")
 	require.False(t, strings.Contains(body, "outbox_pending_count"), "no stale numbers")
 	require.Contains(t, body, `outbox_source_state{state="starting"} 1`)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/observe/metrics"
 )
 
@@ -23,9 +24,11 @@ type emptyTable struct{}
 
 func (emptyTable) Counts(context.Context, int) (event.Counts, error) { return event.Counts{}, nil }
 
+func (emptyTable) SweepFound() int64 { return 0 }
+
 func TestMetricsReference(t *testing.T) {
-	m := metrics.NewMetrics("v1", "abc")
-	m.Watch(emptyTable{}, func() event.Status { return event.Status{} }, nil)
+	m := metrics.New("v1", "abc", func() condition.Condition { return condition.Condition{Phase: condition.Running} })
+	m.Watch(emptyTable{}, silence)
 	m.Failed(nil, &event.Failure{}, event.StateDead)
 	m.SetKafkaUp(true)
 	m.RetentionRan(true)

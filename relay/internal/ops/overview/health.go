@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/observe/metrics"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -73,7 +73,7 @@ func assess(v *Overview) Health {
 	check(v.failure != "", Critical, "relay_not_running", v.failure)
 	check(v.Backlog.failed() && !polling, Critical, "database_down", cmp.Or(r.DatabaseTrouble, v.Backlog.Error))
 	check(v.Kafka.failed() && !publishing, Critical, "kafka_down", v.Kafka.Error)
-	check(r.State == metrics.SourceLost || log.State == store.PositionLost, Critical, "log_lost", *cmp.Or(log.Error, &r.SourceTrouble))
+	check(r.State == condition.SourceLost || log.State == store.PositionLost, Critical, "log_lost", *cmp.Or(log.Error, &r.SourceTrouble))
 	check(r.Stalled != "", Critical, "stalled", r.Stalled)
 	check(stuck, Critical, "events_stuck", "")
 	check(v.Backlog.failed() && polling, Warning, "backlog_unknown", v.Backlog.Error)
@@ -89,7 +89,7 @@ func assess(v *Overview) Health {
 	check(v.UnknownStatus.Value != nil && v.UnknownStatus.Value.Value > 0, Warning, "unknown_status", "")
 	check(lanes.Owned < lanes.Total, Warning, "lanes_unowned", "")
 	check(reachable && running && v.Lanes.failed(), Warning, "lanes_unknown", "")
-	check(r.State == metrics.SourceFallback, Warning, "log_fallback", r.SourceTrouble)
+	check(r.State == condition.SourceFallback, Warning, "log_fallback", r.SourceTrouble)
 	check(max(log.BehindBytes, log.RetainedBytes) > maxLogBytes, Warning, "log_behind", "")
 	check(reachable && running && v.Log.failed(), Warning, "log_unknown", "")
 	check(v.waits().HasProblem(), Warning, consumersWaiting, "")

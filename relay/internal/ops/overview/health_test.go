@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/observe/metrics"
+	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -21,7 +21,7 @@ func TestHealth(t *testing.T) {
 		want   string
 		change func(*Overview)
 	}{
-		{"healthy", func(v *Overview) { v.Lanes, v.Log, v.Relay.State = nil, nil, metrics.SourceStandby }},
+		{"healthy", func(v *Overview) { v.Lanes, v.Log, v.Relay.State = nil, nil, condition.SourceStandby }},
 		{"healthy", func(v *Overview) { v.Relay.KafkaTrouble = "from before the outbox was emptied" }},
 		{"checking", func(v *Overview) { v.Kafka.State = Loading }},
 		{"checking", func(v *Overview) { v.Backlog.Stale = true }},
@@ -40,10 +40,10 @@ func TestHealth(t *testing.T) {
 		{"warning unmarked_events unknown_status", func(v *Overview) { v.Relay.UnmarkedEvents, v.UnknownStatus.Value.Value = 1, 1 }},
 		{"warning lanes_unowned", func(v *Overview) { v.Lanes.Value.Total = 4 }},
 		{"warning lanes_unknown log_unknown", func(v *Overview) { v.Lanes.State, v.Log.State = Failed, Failed }},
-		{"warning log_fallback", func(v *Overview) { v.Relay.State = metrics.SourceFallback }},
+		{"warning log_fallback", func(v *Overview) { v.Relay.State = condition.SourceFallback }},
 		{"warning log_behind", func(v *Overview) { v.Log.Value.RetainedBytes = 2 << 30 }},
 	} {
-		v := &Overview{Relay: metrics.RelayStatus{State: "polling"}, Backlog: fresh[Backlog](), UnknownStatus: fresh[event.Count](),
+		v := &Overview{Relay: condition.Status{State: "polling"}, Backlog: fresh[Backlog](), UnknownStatus: fresh[event.Count](),
 			Kafka: fresh[struct{}](), Lanes: fresh[Lanes](), Log: fresh[store.SourceStatus]()}
 		c.change(v)
 		health := assess(v)

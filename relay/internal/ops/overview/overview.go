@@ -12,7 +12,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
-	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -36,7 +35,7 @@ type Options struct {
 // Overview is the state of an outbox. Its JSON form is public. Parts that do not apply are nil.
 type Overview struct {
 	Health        Health                      `json:"health"`
-	Relay         metrics.RelayStatus         `json:"relay"`
+	Relay         condition.Status            `json:"relay"`
 	History       []Point                     `json:"history"`
 	Backlog       *Sample[Backlog]            `json:"backlog"`
 	UnknownStatus *Sample[event.Count]        `json:"unknown_status"`
@@ -207,7 +206,7 @@ func (m *Monitor) Totals() Overview {
 	r := v.Relay
 	return Overview{
 		Health: health, History: v.History, Stopped: v.Stopped, Behind: v.Behind, OnlyStopped: v.OnlyStopped, TableUnreadable: v.TableUnreadable,
-		Relay: metrics.RelayStatus{State: r.State, InFlightEvents: r.InFlightEvents, InFlightBytes: r.InFlightBytes,
+		Relay: condition.Status{State: r.State, InFlightEvents: r.InFlightEvents, InFlightBytes: r.InFlightBytes,
 			LateRecords: r.LateRecords, BlockedKeys: r.BlockedKeys, UnmarkedEvents: r.UnmarkedEvents},
 		Backlog: redact(v.Backlog, whole), UnknownStatus: redact(v.UnknownStatus, whole), Kafka: redact(v.Kafka, whole),
 		Lanes: redact(v.Lanes, func(l Lanes) Lanes {

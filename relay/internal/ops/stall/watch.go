@@ -30,13 +30,14 @@ type Watcher struct {
 	StandsBy  func() bool
 	Condition *condition.Tracker
 	Log       *slog.Logger
+	Shared    *share.Set
 }
 
 // Run watches until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
 	var queued []store.Work
 	var stalled bool
-	shared, interval, first := share.From(ctx) != nil, stallInterval, time.Second
+	shared, interval, first := w.Shared != nil, stallInterval, time.Second
 	if shared {
 		interval, first = sharedStallInterval, sharedStallInterval
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
-	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -23,7 +22,7 @@ import (
 
 func TestAnOutageAfterSkippedScansIsNoStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cfg := share.With(t.Context(), new(share.Set)), config.Default()
+		ctx, cfg := t.Context(), config.Default()
 		cfg.Database.URL = config.NewSecret("sqlite:" + filepath.Join(t.TempDir(), "shop.db"))
 		db, err := store.OpenDatabase(ctx, cfg.StoreURL(), true)
 		require.NoError(t, err)
@@ -35,13 +34,13 @@ func TestAnOutageAfterSkippedScansIsNoStall(t *testing.T) {
 		opened, err := store.Open(ctx, store.NewTarget(&cfg), store.Relay)
 		require.NoError(t, err)
 
-		tracker, never := condition.NewTracker(metrics.NewMetrics("", "")), func() bool { return false }
+		tracker, never := condition.NewTracker(), func() bool { return false }
 		var down atomic.Bool
 		tracker.Run(func() event.Status {
 			return event.Status{Active: true, LastAck: time.Now(), DatabaseTrouble: map[bool]string{true: "unreachable"}[down.Load()]}
 		})
 		w := &Watcher{Detector: new(Detector), Limit: Limit(&cfg), Queue: opened.Queue(), Condition: tracker, Log: slog.New(slog.DiscardHandler),
-			UnreadLog: func() []store.Work { return nil }, Idle: never, StandsBy: never}
+			UnreadLog: func() []store.Work { return nil }, Idle: never, StandsBy: never, Shared: new(share.Set)}
 		defer task.Background(ctx, w.Run)()
 		<-time.After(calmStallInterval + 40*time.Second) // one scan has seen the event, which may have been sent since
 		require.NoError(t, opened.Close())

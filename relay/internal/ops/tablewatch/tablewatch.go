@@ -7,11 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -25,7 +23,7 @@ const (
 
 // Watcher checks one table. Its methods may run beside each other.
 type Watcher struct {
-	Config  *config.Config
+	Config  *store.Target
 	Outbox  store.Outbox
 	Metrics *metrics.Metrics
 	Log     *slog.Logger
@@ -38,7 +36,7 @@ type Watcher struct {
 // the first rows may arrive after the start.
 func (w *Watcher) WatchTimeZone(ctx context.Context) {
 	interval := zoneCheckInterval
-	if share.From(ctx) != nil {
+	if w.Config.Shared != nil {
 		interval = time.Minute
 	}
 	for previous := ""; ctx.Err() == nil; task.Sleep(ctx, interval) {
@@ -55,7 +53,7 @@ func (w *Watcher) WatchTimeZone(ctx context.Context) {
 
 // CheckIDOrder warns once if the ids of a table that is not Postrider's own seem to be allocated in blocks.
 func (w *Watcher) CheckIDOrder(ctx context.Context) {
-	if !ops.OrdersByIDAlone(w.Config, w.Outbox.Queue().SQL()) {
+	if !ops.OrdersByIDAlone(&w.Config.Config, w.Outbox.Queue().SQL()) {
 		return
 	}
 	rows, _ := w.Outbox.Queue().SQL().Newest(ctx, event.Filter{Limit: idOrderSample}) // The poller reports database errors.
@@ -87,12 +85,12 @@ func (w *Watcher) CountUnknown(ctx context.Context) time.Duration {
 		w.Log.Warn("cannot check for rows with an unknown status", "error", err.Error())
 	}
 	w.cannotCount = err != nil
-	return share.Interval(ctx, countInterval)
+	return w.Config.Shared.Interval(countInterval)
 }
 
 // MeasureSize sets the metric of the table's size, and returns the time until the next measurement.
 func (w *Watcher) MeasureSize(ctx context.Context) time.Duration {
 	size, err := w.Outbox.Queue().TableBytes(ctx)
 	w.Metrics.SetTableSize(size, err == nil)
-	return share.Interval(ctx, countInterval)
+	return w.Config.Shared.Interval(countInterval)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder/connect"
 	"github.com/postrider/postrider/relay/internal/record/encoder/registry"
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	tables "github.com/postrider/postrider/relay/internal/source/table"
@@ -21,8 +22,10 @@ import (
 )
 
 // newConverter reads the types of the table's columns.
-func newConverter(ctx context.Context, cfg *config.Config, o registry.Options) (*Converter, error) {
-	catalog, err := tables.Describe(ctx, drivers.Connect, event.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table()})
+func newConverter(ctx context.Context, cfg *config.Config, shared *share.Set, o registry.Options) (*Converter, error) {
+	catalog, err := tables.Describe(ctx, drivers.Connect, event.StoreOptions{
+		URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Shared: shared,
+	})
 	if err != nil {
 		return nil, err
 	}

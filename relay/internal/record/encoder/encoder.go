@@ -28,19 +28,20 @@ func New(ctx context.Context, cfg *config.Config, kafka *cluster.Access, warn fu
 	if err != nil {
 		return encoder, nil, err
 	}
-	return resolve(ctx, cfg, encoder, registry.Options{LastKey: keyReader{kafka}.last, DryRun: true, Warn: warn})
+	return resolve(ctx, cfg, kafka, encoder, registry.Options{DryRun: true, Warn: warn})
 }
 
 // Resolve applies the settings that depend on the types of the table's columns.
 func Resolve(ctx context.Context, cfg *config.Config, kafka *cluster.Access, encoder record.Encoder, log *slog.Logger) (record.Encoder, error) {
 	warn := func(problem, remedy string) { log.Warn(problem, "hint", remedy) }
-	encoder, _, err := resolve(ctx, cfg, encoder, registry.Options{LastKey: keyReader{kafka}.last, Warn: warn})
+	encoder, _, err := resolve(ctx, cfg, kafka, encoder, registry.Options{Warn: warn})
 	return encoder, err
 }
 
-func resolve(ctx context.Context, cfg *config.Config, encoder record.Encoder, o registry.Options) (_ record.Encoder, c *Converter, err error) {
+func resolve(ctx context.Context, cfg *config.Config, kafka *cluster.Access, encoder record.Encoder, o registry.Options) (_ record.Encoder, c *Converter, err error) {
 	if encoder.Convert != nil {
-		if c, err = newConverter(ctx, cfg, o); err != nil {
+		o.LastKey = keyReader{kafka}.last
+		if c, err = newConverter(ctx, cfg, kafka.Shared, o); err != nil {
 			return encoder, nil, err
 		}
 		encoder.Convert = c.convert

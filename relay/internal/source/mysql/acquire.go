@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/db/locksession"
 )
@@ -40,7 +39,7 @@ func (s *tableDriver) suspect() {
 // Acquire implements event.Store with named locks of the server, in a session outside the pool: they die with it.
 // It asks each second rather than waiting in the server, so that ctx is heard.
 func (s *tableDriver) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
-	locks := locksession.Open(ctx, dburl.Scope(s.options.URL)+"\x00"+s.options.Relay, locksession.Driver[*lockSession]{
+	locks := locksession.Open(ctx, s.options.Shared, dburl.Scope(s.options.URL)+"\x00"+s.options.Relay, locksession.Driver[*lockSession]{
 		Dial: s.lockSession, Ask: ask, Broken: func(*lockSession) bool { return true }, Close: (*lockSession).close,
 		Every: ownerPing, Timeout: ownerTimeout,
 	})
@@ -92,7 +91,7 @@ func (l *lockSession) close() {
 
 func (s *tableDriver) lockSession(ctx context.Context) (*lockSession, error) {
 	config := s.config.Clone()
-	if share.From(ctx) != nil {
+	if s.options.Shared != nil {
 		config.DBName = "" // the session may outlive this outbox's database
 	}
 	config.Params["wait_timeout"] = fmt.Sprint(int(ownerSilence.Seconds()))

@@ -97,7 +97,7 @@ func (s *tableDriver) open(ctx context.Context) (err error) {
 	// the next one looks for the primary.
 	s.config.RejectReadOnly = true
 	_ = s.db.Close()
-	return s.openPool(ctx)
+	return s.openPool()
 }
 
 // Plan implements table.Driver.

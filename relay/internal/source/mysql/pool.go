@@ -57,8 +57,8 @@ func newConnector(config *driver.Config) (sqldriver.Connector, error) {
 }
 
 // openPool sets the store's pool. With other outboxes in the process, that borrows its sessions from one pool for the server.
-func (s *tableDriver) openPool(ctx context.Context) (err error) {
-	set := share.From(ctx)
+func (s *tableDriver) openPool() (err error) {
+	set := s.options.Shared
 	if set == nil {
 		s.db, err = open(s.config)
 		return err
@@ -70,7 +70,7 @@ func (s *tableDriver) openPool(ctx context.Context) (err error) {
 		return err
 	}
 	key := fmt.Sprintf("%q %q %q", dburl.Scope(s.options.URL), s.options.Relay, config.Params)
-	pool, release, err := share.Get(ctx, key, func() (*serverPool, func(), error) { return newServerPool(connector, set.Connections) })
+	pool, release, err := share.Get(s.options.Shared, key, func() (*serverPool, func(), error) { return newServerPool(connector, set.Connections) })
 	if err != nil {
 		return fmt.Errorf("create the connection pool: %w", err)
 	}

@@ -11,11 +11,11 @@ import (
 
 func TestSharedPool_AnOutboxNeverWorksInAnotherOnesDatabase(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
-		ctx := share.With(t.Context(), &share.Set{Connections: 4})
+		ctx, shared := t.Context(), &share.Set{Connections: 4}
 		var stores []*testStore
 		for range 2 {
 			dsn, _ := v.newDatabase(t, "")
-			s, err := openWithDriver(ctx, event.StoreOptions{URL: dsn, Table: ownTable()})
+			s, err := openWithDriver(ctx, event.StoreOptions{URL: dsn, Table: ownTable(), Shared: shared})
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = s.Close() })
 			stores = append(stores, s)

@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/locksession"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
@@ -98,7 +97,7 @@ func (s *tableDriver) Plan(ctx context.Context, t *table.Layout) (table.Plan, er
 	s.db.close()
 	s.db, s.marks, s.reader = prepared, newMarkTexts(l), newReader(prepared, l, &s.clock)
 	s.scanner = s.newScanner(claimer{s.reader, s})
-	if s.keeper = newKeeper(s); share.From(ctx) != nil {
+	if s.keeper = newKeeper(s); o.Shared != nil {
 		s.keeper.every = sharedKeepEvery
 	}
 	if err := s.keeper.noteRights(ctx); err != nil {

@@ -46,7 +46,7 @@ func (s *tableDriver) lockSession(ctx context.Context) *locksession.Session[sess
 	if s.lockless {
 		key, dial = fmt.Sprintf("%p", s.db.pool), func(context.Context) (session, error) { return pooledSession{s.db.pool}, nil }
 	}
-	return locksession.Open(ctx, key, locksession.Driver[session]{
+	return locksession.Open(ctx, s.options.Shared, key, locksession.Driver[session]{
 		Dial: dial, Broken: session.IsClosed, Every: pingEvery, Timeout: pingTimeout,
 		Ask: func(ctx context.Context, conn session, conditions []string) (answers []bool, err error) {
 			err = conn.QueryRow(ctx, "SELECT ARRAY["+strings.Join(conditions, ", ")+"]").Scan(&answers)

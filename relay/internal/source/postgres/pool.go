@@ -47,7 +47,7 @@ func openDB(ctx context.Context, base *pgx.ConnConfig, o event.StoreOptions, poo
 	}
 	config.ConnConfig, config.MaxConns, config.PingTimeout = base.Copy(), poolSize, pingTimeout
 	var queue *share.Queue
-	if set := share.From(ctx); set != nil {
+	if set := o.Shared; set != nil {
 		config.MaxConns, queue = int32(set.Connections), share.NewQueue(set.Connections)
 		config.MaxConnIdleTime, config.HealthCheckPeriod = 30*time.Second, 10*time.Second
 		d.settings = append(d.settings, [2]string{"lock_timeout", strconv.FormatInt(share.LockWait.Milliseconds(), 10)})
@@ -61,7 +61,7 @@ func openDB(ctx context.Context, base *pgx.ConnConfig, o event.StoreOptions, poo
 		config.ConnConfig.RuntimeParams["default_transaction_isolation"] = "read committed"
 	}
 	key := fmt.Sprintf("%q %q %v %v %v", o.URL, o.Relay, pooled, config.ConnConfig.DefaultQueryExecMode, d.settings)
-	c, release, err := share.Get(ctx, key, func() (connections, func(), error) {
+	c, release, err := share.Get(o.Shared, key, func() (connections, func(), error) {
 		pool, err := pgxpool.NewWithConfig(ctx, config)
 		return connections{pool, queue}, func() { closePool(pool) }, err
 	})

@@ -19,7 +19,13 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/postgres"
 )
 
-// OpenDatabase connects to a database URL for work on tables rather than events. create applies to a SQLite file.
+// Whether OpenDatabase makes a SQLite file that does not exist.
+const (
+	CreateFile   = true
+	ExistingFile = false
+)
+
+// OpenDatabase connects to a database URL for work on tables rather than events. Its errors never hold the URL.
 func OpenDatabase(ctx context.Context, raw string, create bool) (*sql.DB, error) {
 	switch db.EngineOf(raw) {
 	case outbox.Postgres:

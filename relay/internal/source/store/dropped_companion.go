@@ -33,7 +33,7 @@ func companionGuard(ctx context.Context, cfg *Target, q Queue, log *slog.Logger)
 	if err != nil {
 		return nil, err
 	}
-	return &dropped.Guard{Table: companionTable{table.CompanionOf(s), s}, Ledger: dropLedger(cfg, "companion", position.Names(identity)),
+	return &dropped.Guard{Shared: cfg.Shared, Table: companionTable{table.CompanionOf(s), s}, Ledger: dropLedger(cfg, "companion", position.Names(identity)),
 		Log: orDiscard(log), Optional: cfg.Relay.Claim != event.ClaimLanes, Refresh: time.Second}, nil
 }
 

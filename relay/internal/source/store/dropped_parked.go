@@ -34,7 +34,7 @@ func parkedLedger(cfg *Target) dropped.Ledger {
 func (l *logOnly) dropGuard(log *slog.Logger) *dropped.Guard {
 	a := l.SQL()
 	probe := parked.Probe{Query: a.Query, Dialect: a.DB(), Outbox: l.cfg.Outbox.Table}
-	return &dropped.Guard{Table: parkedTables{probe, l.cfg, l}, Ledger: parkedLedger(l.cfg), Log: orDiscard(log), MarkEmpty: true, Refresh: time.Minute}
+	return &dropped.Guard{Shared: l.cfg.Shared, Table: parkedTables{probe, l.cfg, l}, Ledger: parkedLedger(l.cfg), Log: orDiscard(log), MarkEmpty: true, Refresh: time.Minute}
 }
 
 func checkParked(ctx context.Context, cfg *Target, t *parked.Table) error {

@@ -93,6 +93,7 @@ func options(cfg *Target, role Role) event.StoreOptions {
 	o := event.StoreOptions{
 		URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Claim: cfg.Relay.Claim,
 		Lanes: int32(cfg.Relay.Lanes), ReadOnly: role == Read, OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout,
+		Shared: cfg.Shared,
 	}
 	if role == Check {
 		o.Relay = "doctor"

@@ -6,6 +6,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 )
 
@@ -14,16 +15,27 @@ import (
 type Target struct {
 	config.Config
 	Cluster *cluster.Access
+	// Shared is what the outboxes of a list have in common. It is nil for an outbox that has its process to itself.
+	Shared *share.Set
 }
 
 // NewTarget returns a Target that shares its Kafka credentials with no other.
-func NewTarget(cfg *config.Config) *Target { return &Target{*cfg, cluster.New(cfg.Kafka, nil, nil)} }
+func NewTarget(cfg *config.Config) *Target {
+	return &Target{Config: *cfg, Cluster: cluster.New(cfg.Kafka, nil, nil)}
+}
 
 // Sibling returns the Target of another outbox in the same process.
-func (t *Target) Sibling(cfg *config.Config) *Target { return &Target{*cfg, t.Cluster.For(cfg.Kafka)} }
+func (t *Target) Sibling(cfg *config.Config) *Target {
+	return Target{Config: *cfg, Cluster: t.Cluster.For(cfg.Kafka)}.Sharing(t.Shared)
+}
+
+// Sharing returns the Target as one of several outboxes in a process.
+func (t Target) Sharing(s *share.Set) *Target { return &Target{t.Config, t.Cluster.Sharing(s), s} }
 
 // Linked is for a caller that first checks which brokers answer, and then opens clients. See cluster.Access.Linked.
-func (t *Target) Linked(log *slog.Logger) *Target { return &Target{t.Config, t.Cluster.Linked(log)} }
+func (t *Target) Linked(log *slog.Logger) *Target {
+	return &Target{t.Config, t.Cluster.Linked(log), t.Shared}
+}
 
 // AsWriter is for a caller that inserts events. Readers of the binlog need every column of a new row, whatever database.url asks for marks.
 func (t *Target) AsWriter() *Target {

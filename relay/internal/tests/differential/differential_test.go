@@ -19,7 +19,6 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
@@ -171,8 +170,9 @@ func requireSame(t *testing.T, polled, other []string, how string) {
 }
 
 func poll(ctx context.Context, t *testing.T, cfg *config.Config) (events []string) {
-	store, err := run.OpenStore(ctx, cfg)
+	opened, err := store.Open(ctx, store.NewTarget(cfg), store.Repair)
 	require.NoError(t, err)
+	store := opened.Queue()
 	defer store.Close()
 	_, err = store.Acquire(ctx, nil)
 	require.NoError(t, err)

@@ -11,8 +11,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/run"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -192,10 +191,10 @@ func TestReplayFilterAdviceIsValidSQL(t *testing.T) {
 		r.ownTable()
 		loaded, err := config.Load(config.Options{Environ: r.env, Hostname: "test"})
 		require.NoError(t, err)
-		store, err := run.LookStore(t.Context(), &loaded.Config)
+		store, err := store.Open(t.Context(), store.NewTarget(&loaded.Config), store.Read)
 		require.NoError(t, err)
 		defer func() { _ = store.Close() }()
-		table, created := store.(retention.Table).SQL(), map[string]bool{}
+		table, created := store.Queue().SQL(), map[string]bool{}
 		require.Empty(t, table.FilterAdvice(event.Filter{Key: "k", States: []event.State{event.StateDead}}))
 		for _, f := range []event.Filter{{Key: "k"}, {Type: "t"}, {Topic: "t"}, {AggregateType: "a"}, {Since: 1}, {Error: "e"}} {
 			_, statement, _ := strings.Cut(table.FilterAdvice(f), ": ")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/run"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -39,10 +39,10 @@ func (r *rig) pruner() *retention.Pruner {
 	r.t.Helper()
 	cfg := config.Default()
 	cfg.Database.URL, cfg.Retention.Sent, cfg.Retention.Dead = config.NewSecret(r.url), 24*time.Hour, 24*time.Hour
-	store, err := run.LookStore(r.t.Context(), &cfg)
+	store, err := store.Open(r.t.Context(), store.NewTarget(&cfg), store.Read)
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { _ = store.Close() })
-	p := retention.New(&cfg, store.(retention.Table), nil, nil)
+	p := retention.New(&cfg, store.Queue(), nil, nil)
 	return p
 }
 

@@ -32,6 +32,7 @@ type Table struct {
 	Database  string // tables with the same one can be read in one statement
 	HighestID string // a SELECT
 	Query     db.Query
+	Shared    *share.Set
 }
 
 // probe reads the highest ids of all idle outboxes of a database together, which costs far less than a poll of each.
@@ -54,7 +55,7 @@ func (t Table) Watch(ctx context.Context, ready, committed func()) error {
 	if err != nil {
 		return err
 	}
-	p, release, _ := share.Get(ctx, t.Database, func() (*probe, func(), error) {
+	p, release, _ := share.Get(t.Shared, t.Database, func() (*probe, func(), error) {
 		p := new(probe)
 		return p, task.Background(share.ForAll(context.WithoutCancel(ctx)), p.run), nil
 	})

@@ -30,10 +30,12 @@ func TestProbe_WakesOnlyTheOutboxWithAnInsertAndLeavesOutABrokenTable(t *testing
 			}
 			return []db.Row{row}, nil
 		}
-		ctx := share.With(t.Context(), new(share.Set))
+		ctx, shared := t.Context(), new(share.Set)
 		woken, ended := make(chan string, 10), make(chan error, 10)
 		watch := func(name string) {
-			go func() { ended <- Table{HighestID: name, Query: query}.Watch(ctx, func() {}, func() { woken <- name }) }()
+			go func() {
+				ended <- Table{HighestID: name, Query: query, Shared: shared}.Watch(ctx, func() {}, func() { woken <- name })
+			}()
 			synctest.Wait()
 		}
 		for _, name := range []string{"a", "b"} {

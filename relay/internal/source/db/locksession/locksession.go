@@ -58,8 +58,8 @@ type Lock[C any] struct {
 }
 
 // Open returns the session of a key. It does not connect.
-func Open[C any](ctx context.Context, key string, d Driver[C]) *Session[C] {
-	k, release, _ := share.Get(ctx, key, func() (*keeper[C], func(), error) {
+func Open[C any](ctx context.Context, shared *share.Set, key string, d Driver[C]) *Session[C] {
+	k, release, _ := share.Get(shared, key, func() (*keeper[C], func(), error) {
 		life, end := context.WithCancel(context.WithoutCancel(ctx))
 		k := &keeper[C]{Driver: d, life: life, tasks: make(chan func()), check: make(chan struct{}, 1)}
 		var running sync.WaitGroup

@@ -16,6 +16,7 @@ import (
 
 // server treats a lock's condition as its name.
 type server struct {
+	shared          *share.Set
 	mu              sync.Mutex
 	dials           int
 	held            []string
@@ -30,7 +31,7 @@ func (s *server) with(f func()) {
 }
 
 func (s *server) open(ctx context.Context) *Session[*server] {
-	return Open(ctx, "db", Driver[*server]{
+	return Open(ctx, s.shared, "db", Driver[*server]{
 		Dial: func(context.Context) (*server, error) {
 			s.with(func() { s.dials, s.down = s.dials+1, false })
 			return s, nil
@@ -64,7 +65,7 @@ func take(name string) func(context.Context, *server) (*Lock[*server], error) {
 
 func TestOutboxesShareASessionAndLoseTheirLocksSeparately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, s, locks := share.With(t.Context(), new(share.Set)), new(server), map[string]*Lock[*server]{}
+		ctx, s, locks := t.Context(), &server{shared: new(share.Set)}, map[string]*Lock[*server]{}
 		for _, name := range []string{"released", "denied", "replaced", "healthy"} {
 			session := s.open(ctx)
 			defer session.Close()

@@ -71,9 +71,9 @@ func (c *Cluster) check(ctx context.Context) (answer, error) {
 }
 
 // FollowShared is Follow with one watcher for all outboxes of a database.
-func FollowShared(ctx context.Context, url string, log *slog.Logger) {
+func FollowShared(ctx context.Context, shared *share.Set, url string, log *slog.Logger) {
 	type follower struct{}
-	_, release, _ := share.Get(ctx, dburl.Scope(url), func() (follower, func(), error) {
+	_, release, _ := share.Get(shared, dburl.Scope(url), func() (follower, func(), error) {
 		return follower{}, task.Background(context.WithoutCancel(ctx), func(ctx context.Context) {
 			Follow(ctx, url, func(host string) { log.Warn("the database has a new primary; reconnecting", "host", host) })
 		}), nil

@@ -41,6 +41,7 @@ type Guard struct {
 	Table  Table
 	Ledger Ledger
 	Log    *slog.Logger
+	Shared *share.Set
 	// MarkEmpty marks the table before it has rows, which spares later starts the search for a record.
 	MarkEmpty bool
 	// Optional is set for a relay without lanes, which must work without the control topic.
@@ -155,7 +156,7 @@ func (g *Guard) warn(err error) {
 // Watch keeps the record current, and fails if the table is dropped. Its error only restarts the relay, which then decides
 // afresh, because the outbox table may be about to go too.
 func (g *Guard) Watch(ctx context.Context) error {
-	for task.Sleep(ctx, share.Interval(ctx, 5*time.Second)) {
+	for task.Sleep(ctx, g.Shared.Interval(5*time.Second)) {
 		switch err := g.Check(ctx); {
 		case err == nil:
 			g.Keep(ctx)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -18,7 +17,7 @@ const logCheckTimeout = time.Minute
 
 // CheckTakeover fails if this relay could not read the log from the stored position. It leaves the slot to its holder.
 func (l *Reader) CheckTakeover(ctx context.Context) error {
-	defer share.Turn(ctx, "open "+dburl.Scope(l.Config.StoreURL()))()
+	defer l.Config.Shared.Turn(ctx, "open "+dburl.Scope(l.Config.StoreURL()))()
 	if l.streamed.Load() {
 		return nil
 	}
