@@ -30,13 +30,13 @@ func (l *List) Warn(texts ...string) {
 }
 
 // Notices returns the messages that are logged as notices.
-func (l *List) Notices() []string { return l.messages(Fact, Slow) }
+func (l List) Notices() []string { return l.messages(Fact, Slow) }
 
 // Warnings returns the messages that are logged as warnings.
-func (l *List) Warnings() []string { return l.messages(Risk, Fault) }
+func (l List) Warnings() []string { return l.messages(Risk, Fault) }
 
-func (l *List) messages(lowest, highest Severity) (messages []string) {
-	for _, d := range *l {
+func (l List) messages(lowest, highest Severity) (messages []string) {
+	for _, d := range l {
 		if lowest <= d.Severity && d.Severity <= highest {
 			messages = append(messages, d.Error())
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -120,7 +119,7 @@ func (c *cli) withLetters(ctx context.Context, f *letterFlags, do func(*store.Ta
 		}
 		defer topic.Close()
 		err = do(cfg, topic)
-		if scan := deadfacts.LastScan(topic); scan.Ignored > 0 {
+		if scan := topic.LastScan(); scan.Ignored > 0 {
 			c.talk("warning: %s", scan.IgnoredNote(f.topicName()))
 		}
 		return because(ctx, err)
@@ -273,9 +272,9 @@ func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, chain ops
 			shellquote.Word(l.Group), l.Position)
 	case len(l.Key) > 0:
 		if doc.OtherClient {
-			c.talk("warning: %s", deadfacts.OrderWarning)
+			c.talk("warning: %s", deadletters.OrderWarning)
 		} else if doc.Skipped {
-			c.talk("warning: %s", deadfacts.SkipWarning)
+			c.talk("warning: %s", deadletters.SkipWarning)
 		}
 		c.advise("fix the cause, then run: postrider deadletters replay --group %s --key %s", shellquote.Word(l.Group), shellquote.Word(string(l.Key)))
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -145,7 +144,7 @@ func (a *letterAct) warn(c *cli, topic *deadletters.Topic) {
 		return
 	}
 	a.warned = true
-	for _, text := range deadfacts.LastScan(topic).Selected.ReplayWarnings() {
+	for _, text := range topic.LastScan().Selected.ReplayWarnings() {
 		c.talk("warning: %s", text)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
@@ -65,9 +64,9 @@ func describeDeadLetterPlan(verb string, act deadletters.Act, found deadletters.
 	if p.Count > 0 {
 		p.Topics = []topicCount{{f.Topic, p.Count}}
 	}
-	var selected deadfacts.Selection
+	var selected deadletters.Selection
 	for i := range found.Letters {
-		selected.Add(deadfacts.Of(&found.Letters[i]))
+		selected.Add(found.Letters[i].Facts)
 	}
 	if p.NonBlocking = selected.OtherClient+selected.Skipped > 0; act.Do == deadletters.Replayed {
 		p.Warnings = selected.ReplayWarnings()

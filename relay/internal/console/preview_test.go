@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 // submit posts a preview's form with its hidden fields.
@@ -70,7 +70,7 @@ func TestPreviewWarningsAreInThePagesLanguage(t *testing.T) {
 	f.park("a", 1, "permanent")
 	f.park("a", 2, "behind")
 	f.write("points", "orders", "foreign", "j")
-	warnings := []string{unsharedWarning, deadfacts.SkipWarning, blocked.ErrBlockedAgain.Error(), deadfacts.Selection{TooOld: 1}.ReplayWarnings()[0]}
+	warnings := []string{unsharedWarning, deadletters.SkipWarning, blocked.ErrBlockedAgain.Error(), deadletters.Selection{TooOld: 1}.ReplayWarnings()[0]}
 	for _, action := range []string{"retry?status=DEAD&to_topic=missing", "retry?id=a1&id=none&id=7&id=dead&key=j", "discard?id=a1",
 		"replay?id=a1&id=dead&no_header=true", "replay?id=foreign", "replay-letters?group=points&id=a1&id=foreign&id=none", "release-keys?group=points&key=a"} {
 		found := f.plan(action).Warnings

@@ -33,8 +33,6 @@ type Table struct {
 	// AllowCascade lets retention, AfterSend and Discard delete rows even if that deletes rows of other tables.
 	AllowCascade bool
 
-	// The remaining fields, like computed columns, take effect only in relays and stores opened by package app.
-
 	// OrderBy lists the columns that order the rows, separated by commas, or is "none".
 	OrderBy string
 	// Where restricts the relay to the rows in which each column has one of its values.

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
@@ -57,7 +56,7 @@ func DeadLetterOf(l *deadletters.Letter) DeadLetter {
 		Class: l.Class, Code: NullString(l.Code), Reason: NullString(l.Reason), Attempts: l.Attempts, First: NullTime(l.First), Last: NullTime(l.Last),
 		Written: NullTime(l.Time), Expires: NullTime(l.Expires), Bytes: l.Size, Tombstone: l.Tombstone, Withheld: l.Withheld, State: string(l.State), By: NullString(l.By), At: NullTime(l.At), Why: NullString(l.Why),
 	}
-	facts := deadfacts.Of(l)
+	facts := l.Facts
 	d.AttemptsUnknown, d.OtherClient, d.TooOld, d.Skipped = facts.NoAttempts, facts.OtherClient, facts.TooOld, facts.Skipped
 	if l.Key != nil {
 		key := string(l.Key)
@@ -127,13 +126,13 @@ type Chain struct {
 func overtaken(first *deadletters.Letter, open []deadletters.Letter) bool {
 	handled := []consumer.Class{consumer.ClassPermanent, consumer.ClassRetriable, consumer.ClassPanic}
 	return !slices.ContainsFunc(open, func(l deadletters.Letter) bool {
-		return l.OriginOffset > first.OriginOffset && !deadfacts.Of(&l).Skipped && !slices.Contains(handled, consumer.Class(l.Class))
+		return l.OriginOffset > first.OriginOffset && !l.Facts.Skipped && !slices.Contains(handled, consumer.Class(l.Class))
 	})
 }
 
 // ChainOf reads the topic again.
 func ChainOf(ctx context.Context, topic *deadletters.Topic, l *deadletters.Letter) (c Chain, err error) {
-	if l.State != deadletters.Open || l.Group == "" || len(l.Key) == 0 || deadfacts.Of(l).OtherClient {
+	if l.State != deadletters.Open || l.Group == "" || len(l.Key) == 0 || l.Facts.OtherClient {
 		return c, nil
 	}
 	open, _, err := topic.List(ctx, deadletters.Filter{Group: l.Group, Topic: l.Topic, Key: string(l.Key)}, deadLetterWindow)

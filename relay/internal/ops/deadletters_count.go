@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
@@ -18,13 +17,13 @@ type countedTopic struct {
 	name    string
 	id      kadm.TopicID
 	extents map[int32]topicread.Extent
-	scan    deadfacts.Scan
+	scan    deadletters.Scan
 	used    time.Time
 }
 
 // CountDeadLetters summarizes a group's dead letters from all topics. It reads them again only if the offsets of their
 // topic have moved, which a replay or a discard also causes. A missing topic has none.
-func (gs *Groups) CountDeadLetters(ctx context.Context, client *kgo.Client, g ConsumerGroup) (deadfacts.Scan, error) {
+func (gs *Groups) CountDeadLetters(ctx context.Context, client *kgo.Client, g ConsumerGroup) (deadletters.Scan, error) {
 	now := countedTopic{name: g.DeadLetterTopic(), used: time.Now()}
 	reader, err := gs.Topic(ctx, client, now.name)
 	if NoTopic(err) {
@@ -45,12 +44,12 @@ func (gs *Groups) CountDeadLetters(ctx context.Context, client *kgo.Client, g Co
 			}
 			return gs.DeadLetters(g).withTopic(ctx, func(topic *deadletters.Topic) error {
 				_, _, err := topic.List(ctx, deadletters.Filter{Group: g.Name}, 0)
-				now.scan = deadfacts.LastScan(topic)
+				now.scan = topic.LastScan()
 				return err
 			})
 		})
 		if err != nil {
-			return deadfacts.Scan{}, err
+			return deadletters.Scan{}, err
 		}
 	}
 	gs.countsMu.Lock()

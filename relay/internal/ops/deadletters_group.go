@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -90,7 +89,7 @@ func (g GroupDeadLetters) List(ctx context.Context, f deadletters.Filter, after 
 	var all int
 	err := g.withTopic(ctx, func(topic *deadletters.Topic) (err error) {
 		letters, all, err = topic.List(ctx, g.narrow(f), deadLetterWindow)
-		page.Ignored = deadfacts.LastScan(topic).Ignored
+		page.Ignored = topic.LastScan().Ignored
 		return err
 	})
 	page.NoTopic = NoTopic(err)

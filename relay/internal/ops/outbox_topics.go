@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -128,7 +128,7 @@ func (gs *Groups) DeadLetteredTopics(ctx context.Context, client *kgo.Client, br
 			for topic, origin := range counted.Origins {
 				if ids := origin.EventIDs; len(ids) > 0 && !slices.Contains(known, topic) {
 					// The id column may reject another service's ids, which must not fail the other lookups.
-					page, _ := browse(ctx, event.Filter{EventIDs: ids, Limit: deadfacts.MaxEventIDs}, sqlstore.Window{Rows: deadfacts.MaxEventIDs})
+					page, _ := browse(ctx, event.Filter{EventIDs: ids, Limit: deadletters.MaxEventIDs}, sqlstore.Window{Rows: deadletters.MaxEventIDs})
 					found[i] = append(found[i], RoutedTopics(&gs.cfg.Config, page.Rows)...)
 				}
 			}

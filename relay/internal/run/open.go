@@ -43,14 +43,14 @@ func (a *app) open(ctx context.Context) (_ *openTable, err error) {
 	if err := preflight.Refuse(table.refusals, false); err != nil {
 		return nil, err
 	}
-	for _, warning := range table.Queue().Warnings() {
+	for _, warning := range table.Queue().Diagnoses().Warnings() {
 		a.log.Warn("outbox table warning", "warning", warning)
 	}
 	if table.reader, err = a.openLogReader(ctx, table.Outbox); err != nil {
 		return nil, err
 	}
 	if table.reader == nil { // The notices would describe the parked table.
-		for _, notice := range table.Queue().Notices() {
+		for _, notice := range table.Queue().Diagnoses().Notices() {
 			a.log.Info("outbox table notice", "notice", notice)
 		}
 	}

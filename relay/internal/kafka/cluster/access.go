@@ -143,7 +143,7 @@ func (a *Access) Client(more ...kgo.Opt) (*kgo.Client, error) {
 	return client, err
 }
 
-// TransactionTimeout returns transaction.timeout.ms, or 0 if that is not set. Package deadletters looks for this method.
+// TransactionTimeout returns transaction.timeout.ms, or 0 if that is not set.
 func (a *Access) TransactionTimeout() time.Duration {
 	if parsed, _, _ := a.Settings(); parsed.TransactionTimeoutSet {
 		return parsed.TransactionTimeout

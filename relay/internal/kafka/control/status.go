@@ -40,8 +40,8 @@ type LaneStatus struct {
 	UnmarkedEvents int         `json:"unmarked_events,omitempty"`
 	UnmarkedRow    event.RowID `json:"unmarked_row,omitempty"`
 
-	member string   // of a static member; see Members.Has
-	group  *Members // It is a pointer, so that the type stays comparable.
+	member string // of a static member; see Members.Has
+	group  Members
 }
 
 // Standby is a member of the group that has no lanes.
@@ -52,10 +52,7 @@ type Standby struct {
 
 // Standbys lists the relays that had no lanes when this status was read.
 func Standbys(l LaneStatus) (standbys []Standby) {
-	if l.group == nil {
-		return nil
-	}
-	for _, m := range *l.group {
+	for _, m := range l.group {
 		if len(m.Lanes) == 0 {
 			standbys = append(standbys, Standby{Relay: RelayOf(m.Client), Host: m.Host})
 		}
@@ -194,7 +191,7 @@ func (t *Topic) addOwners(ctx context.Context, lanes []LaneStatus) error {
 	for i := range lanes {
 		l := &lanes[i]
 		if len(owned) > 0 { // During the first rebalance nobody has lanes, and nobody stands by.
-			l.group = &members
+			l.group = members
 		}
 		m, ok := owned[l.Lane]
 		switch {

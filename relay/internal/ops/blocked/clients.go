@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
@@ -23,7 +22,7 @@ func (g *Group) newParkedTest(ctx context.Context, key string, announced bool) p
 		fromGo := map[string]bool{}
 		for i := range letters {
 			l := &letters[i]
-			fromGo[fmt.Sprintf("%s-%d-%d", g.DeadTopic, l.Position.Partition, l.Position.Offset)] = !deadfacts.Of(l).OtherClient
+			fromGo[fmt.Sprintf("%s-%d-%d", g.DeadTopic, l.Position.Partition, l.Position.Offset)] = !l.Facts.OtherClient
 		}
 		if missing(err) {
 			err = nil
@@ -35,7 +34,7 @@ func (g *Group) newParkedTest(ctx context.Context, key string, announced bool) p
 			return true, nil
 		}
 		if r.Topic != g.Name+".replay" {
-			return deadfacts.FromGoConsumer(r), nil
+			return deadletters.FromGoConsumer(r), nil
 		}
 		letters, err := closed()
 		fromGo, found := letters[replayOf]

@@ -15,7 +15,6 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -90,11 +89,11 @@ func (g *Group) deadLetters(ctx context.Context, key string, events map[place][]
 		return tooMany()
 	}
 	for _, l := range open {
-		if !selects(key, l.Key) || g.Table == nil && deadfacts.Of(&l).OtherClient {
+		if !selects(key, l.Key) || g.Table == nil && l.Facts.OtherClient {
 			continue
 		}
 		e := Event{ID: l.EventID, State: Dead, Error: l.Reason, Key: l.Key, Partition: l.OriginPartition, Offset: l.OriginOffset, At: l.Time,
-			skipped: deadfacts.Of(&l).Skipped}
+			skipped: l.Facts.Skipped}
 		if l.Class == string(consumer.ClassBehind) {
 			e.State = orphan
 		}
@@ -138,7 +137,7 @@ func (g *Group) unread(ctx context.Context, client *kgo.Client, topic string, co
 			origin, _ := strconv.ParseInt(h[consumer.HeaderOffset], 10, 64)
 			at := place{h[consumer.HeaderTopic], inbox.KeyText(rec.Key)}
 			events[at] = append(events[at], Event{ID: h[consumer.HeaderEventID], State: Retrying, Error: h[consumer.HeaderReason],
-				Key: slices.Clone(rec.Key), Offset: origin, At: rec.Timestamp, skipped: deadfacts.IsSkipped(rec)})
+				Key: slices.Clone(rec.Key), Offset: origin, At: rec.Timestamp, skipped: deadletters.IsSkipped(rec)})
 			return nil
 		})
 		if err != nil {

@@ -60,7 +60,7 @@ func (w *writer) follow(ctx context.Context, r *reader, p *plan, scanned map[int
 		keys := map[uint64]string{}
 		err = r.letters(ctx, parts, func(l *Letter, rec *kgo.Record) error {
 			last, followed := p.freed[series(l)]
-			if l.State != Open || !followed || l.facts.NonBlocking() {
+			if l.State != Open || !followed || l.Facts.NonBlocking() {
 				return nil
 			}
 			if l.Class != string(consumer.ClassBehind) || l.OriginOffset <= last { // an event has failed, or is blocked, again

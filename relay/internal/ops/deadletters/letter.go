@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 )
 
 // headerCode is of the relay's own letters, which have no group; the other headers are the consumer's.
@@ -100,7 +99,7 @@ type Letter struct {
 	At    time.Time
 	Why   string // their reason, if they gave one
 
-	facts deadfacts.Letter
+	Facts Facts
 }
 
 // read decodes a record. Of a header that is there twice the last counts. Strings are copies, so that the record's
@@ -122,9 +121,9 @@ func read(r *kgo.Record) Letter {
 		l.OriginPartition, l.OriginOffset = int32(partition), offset
 	}
 	l.Attempts, err = strconv.Atoi(h[consumer.HeaderAttempts])
-	other := l.Group != "" && !deadfacts.FromGoConsumer(r)
-	l.facts = deadfacts.Letter{OtherClient: other, TooOld: other && deadfacts.IsTooOld(l.Reason), NoAttempts: err != nil,
-		Skipped: !other && deadfacts.IsSkipped(r)}
+	other := l.Group != "" && !FromGoConsumer(r)
+	l.Facts = Facts{OtherClient: other, TooOld: other && IsTooOld(l.Reason), NoAttempts: err != nil,
+		Skipped: !other && IsSkipped(r)}
 	l.First, l.Last = moment(h[consumer.HeaderFirst]), moment(h[consumer.HeaderLast])
 	return l
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -28,7 +27,7 @@ type stub struct {
 	picked    bool
 	late      bool // written after a replay was decided on
 	behind    bool // parked behind another event of its key
-	facts     deadfacts.Letter
+	facts     Facts
 	check     *copyCheck
 }
 
@@ -100,7 +99,7 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 		}
 		// Whoever discards a key's first event has not agreed to apply those that came while they were deciding.
 		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows,
-			late: act.Do == Replayed && !act.saw(l.Position), facts: l.facts, check: act.checkCopy(l, rec)}
+			late: act.Do == Replayed && !act.saw(l.Position), facts: l.Facts, check: act.checkCopy(l, rec)}
 		switch {
 		case only[l.Position], act.Only == nil && selected && picked < act.most():
 			act.refuse(&no, l, s.check)

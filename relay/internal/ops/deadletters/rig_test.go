@@ -23,6 +23,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // seeds are Clients without properties.
 type seeds string
 
+func (seeds) TransactionTimeout() time.Duration { return 0 }
+
 func (s seeds) Client(more ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(string(s)), kgo.DisableClientMetrics(),
 		kgo.MetadataMinAge(50 * time.Millisecond), kgo.UnknownTopicRetries(40), kgo.RequestTimeoutOverhead(5 * time.Second)}, more...)...)

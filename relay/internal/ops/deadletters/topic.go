@@ -17,12 +17,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 )
 
 // Clients makes Kafka clients for one cluster.
 type Clients interface {
 	Client(more ...kgo.Opt) (*kgo.Client, error)
+	TransactionTimeout() time.Duration // 0 unless it is configured
 }
 
 // Suffixes of the topics that belong to a consumer group.
@@ -40,7 +40,7 @@ type Topic struct {
 	clients Clients
 	c       *kgo.Client
 
-	lastScan atomic.Pointer[deadfacts.Scan]
+	lastScan atomic.Pointer[Scan]
 }
 
 // New makes a client and asks nothing yet. The caller closes the topic.
@@ -113,7 +113,7 @@ func (t *Topic) List(ctx context.Context, f Filter, limit int) (letters []Letter
 		slices.SortFunc(letters, byAge)
 		letters = letters[:min(len(letters), limit)]
 	}
-	origins := map[string]deadfacts.Origin{}
+	origins := map[string]Origin{}
 	err = r.letters(ctx, parts, func(l *Letter, _ *kgo.Record) error {
 		if !f.selects(l) {
 			return nil
@@ -130,7 +130,7 @@ func (t *Topic) List(ctx context.Context, f Filter, limit int) (letters []Letter
 	if err != nil {
 		return nil, 0, t.explain(err)
 	}
-	t.lastScan.Store(&deadfacts.Scan{Ignored: r.ignored, Origins: origins})
+	t.lastScan.Store(&Scan{Ignored: r.ignored, Origins: origins})
 	if oldest(); len(letters) == 0 { // The expiry needs another ACL, which a mere count should not.
 		return letters, all, nil
 	}

@@ -23,10 +23,7 @@ const transactionTimeout = time.Minute
 
 // timeout prefers the transaction timeout that the clients were configured with, if any.
 func (t *Topic) timeout() time.Duration {
-	if c, ok := t.clients.(interface{ TransactionTimeout() time.Duration }); ok {
-		return cmp.Or(c.TransactionTimeout(), transactionTimeout)
-	}
-	return transactionTimeout
+	return cmp.Or(t.clients.TransactionTimeout(), transactionTimeout)
 }
 
 // transactionalID is one for all who act on the topic.

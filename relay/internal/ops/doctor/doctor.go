@@ -140,7 +140,7 @@ func (d *doctor) outbox(ctx context.Context) {
 	d.check(ctx, "table.privileges", d.deletePrivilege)
 	if d.box.Can(ctx, store.CountBacklog) != nil {
 		d.check(ctx, "outbox.growing", d.logOnlyGrowth)
-		for _, warning := range d.store.Warnings() {
+		for _, warning := range d.store.Diagnoses().Warnings() {
 			d.Note("table.warning", warning)
 		}
 		d.Skip("in log-only mode, only parked events are inspected", "table.time-zone", "events.postponed", "duplicates.event-id", "order.*")

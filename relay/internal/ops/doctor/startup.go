@@ -12,7 +12,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/binding"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -87,7 +86,7 @@ func (d *doctor) logSetup(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = log.Close() }()
-	return log.(cdc.Checker).Check(ctx, d.hasPosition)
+	return log.Check(ctx, d.hasPosition)
 }
 
 func (d *doctor) logPosition(ctx context.Context) error {

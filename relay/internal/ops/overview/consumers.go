@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 )
 
@@ -64,7 +64,7 @@ func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) 
 	return out, err
 }
 
-func (c *Consumers) addDeadLetters(group ops.ConsumerGroup, counted deadfacts.Scan) {
+func (c *Consumers) addDeadLetters(group ops.ConsumerGroup, counted deadletters.Scan) {
 	c.Ignored += counted.Ignored
 	for _, topic := range group.Topics {
 		c.DeadLetters += counted.Origins[topic].Open

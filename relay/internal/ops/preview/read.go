@@ -73,8 +73,8 @@ func (p *previewer) readStore(ctx context.Context) error {
 
 // noteTable reports what a relay would log about the table.
 func (p *previewer) noteTable(ctx context.Context, store store.Queue) error {
-	p.note(store.Warnings()...)
-	p.note(store.Notices()...)
+	p.note(store.Diagnoses().Warnings()...)
+	p.note(store.Diagnoses().Notices()...)
 	unknown, err := store.CountUnknown(ctx)
 	if unknown.Value == 0 {
 		return err

@@ -11,7 +11,6 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
@@ -38,7 +37,7 @@ type Group struct {
 // InboxNote explains a value of Inbox that does not show whether the event was applied. Otherwise it returns "".
 func (g *Group) InboxNote() string {
 	switch {
-	case g.Inbox == "absent" && g.Letter != nil && deadfacts.IsTooOld(g.Letter.Reason):
+	case g.Inbox == "absent" && g.Letter != nil && deadletters.IsTooOld(g.Letter.Reason):
 		return "the event is older than the inbox's horizon, so it may have been applied and its row pruned"
 	case g.Inbox == "absent" && g.DeadLetter != string(deadletters.Open) && g.Passed != nil && *g.Passed:
 		return "an event also has no inbox row if the consumer ignores its type, or if the row was pruned"
@@ -155,7 +154,7 @@ func (c *Checker) deadLetters(ctx context.Context, group string, ids []string) (
 	} else if err != nil {
 		return newest, 0, err
 	}
-	scan := deadfacts.LastScan(topic)
+	scan := topic.LastScan()
 	if scan.Ignored > 0 {
 		err = errors.New(scan.IgnoredNote(name))
 	} else {

@@ -16,9 +16,9 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 // lookups asks Kafka only when a survey needs an answer, and only once.
@@ -132,7 +132,7 @@ func identify(r *kgo.Record) *record {
 	id, _ := inbox.IDSource{}.ID(event)
 	origin, _ := strconv.ParseInt(headers[consumer.HeaderOffset], 10, 64)
 	return &record{offset: r.Offset, originOffset: origin, written: r.Timestamp.UTC(), id: unquote(id), key: inbox.KeyText(r.Key), copiedBy: headers[consumer.HeaderGroup],
-		eventType: unquote(cmp.Or(headers["event_type"], headers["ce_type"], headers["eventType"])), skipped: deadfacts.IsSkipped(r)}
+		eventType: unquote(cmp.Or(headers["event_type"], headers["ce_type"], headers["eventType"])), skipped: deadletters.IsSkipped(r)}
 }
 
 // unquote returns the text of a header that was written as JSON, so that an id matches its outbox row.

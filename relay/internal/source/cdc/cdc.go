@@ -1,5 +1,5 @@
-// Package cdc defines what the relay needs from a database's change log. Its subpackages pgwal and binlog implement
-// it for PostgreSQL and for MySQL and MariaDB. It knows nothing of Kafka.
+// Package cdc defines what the relay needs from a database's change log. Packages postgres/pgwal and mysql/binlog
+// implement it. It knows nothing of Kafka.
 package cdc
 
 import (
@@ -73,6 +73,8 @@ func (*Gap) Is(target error) bool { return target == ErrPositionLost }
 
 // Log is the change log of one table. A missing setting or privilege is a *event.SetupError whose Fix corrects it.
 type Log interface {
+	// Check verifies settings and privileges for Watch, or for Init and Open if durable. It creates nothing.
+	Check(ctx context.Context, durable bool) error
 	// Watch follows a disposable stream until ctx ends or the stream fails. It calls ready once it is streaming,
 	// and committed after each transaction that inserted into the table.
 	Watch(ctx context.Context, ready, committed func()) error
@@ -84,6 +86,13 @@ type Log interface {
 	// Accept returns the same point in the log as a position from which reading passes the gap.
 	Accept(ctx context.Context, at Position, gap *Gap) (Position, error)
 
+	// PreviewSnapshot visits the rows that Init would pass to its snapshot. It needs only SELECT and creates nothing.
+	PreviewSnapshot(ctx context.Context, visit func(*event.Event) error) error
+	// Waiting returns what an Init of any process is waiting for now, or nil.
+	Waiting(ctx context.Context) (*Wait, error)
+	// Retained returns the position that the server keeps itself, if it has one and every unpublished event follows it.
+	// published is the last position that Kafka has, and earlier is one that the relay has passed. Either may be nil.
+	Retained(ctx context.Context, published, earlier *Position) (*Position, error)
 	// Lag reports how far a position is behind. It changes nothing.
 	Lag(ctx context.Context, at Position) (Lag, error)
 	// Barrier returns a test for positions that are past everything committed so far.
@@ -93,30 +102,11 @@ type Log interface {
 	Close() error
 }
 
-// Checker is implemented by the Log of every database.
-type Checker interface {
-	// Check verifies settings and privileges for Watch, or for Init and Open if durable. It creates nothing.
-	Check(ctx context.Context, durable bool) error
-}
-
-// Waiter is implemented by a Log whose Init waits for other sessions.
-type Waiter interface {
-	// Waiting returns what an Init of any process is waiting for now, or nil.
-	Waiting(ctx context.Context) (*Wait, error)
-}
-
 // Wait describes an Init that is held up.
 type Wait struct {
 	What     string        // the step
 	Obstacle string        // the cause, then each remedy on its own line
 	Age      time.Duration // it has waited no longer than this; 0 if unknown
-}
-
-// Retainer is implemented by a Log whose server keeps a position of its own.
-type Retainer interface {
-	// Retained returns that position, or nil unless every unpublished event follows it. published is the last position
-	// that Kafka has, and earlier is one that the relay has passed. Either may be nil.
-	Retained(ctx context.Context, published, earlier *Position) (*Position, error)
 }
 
 // Stream reads ahead within a bounded buffer, and keeps its connection alive while Next is not called.

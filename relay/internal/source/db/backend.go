@@ -21,15 +21,21 @@ type Backend interface {
 	TrustsCounts(ctx context.Context) (bool, error)
 	// Denied reports whether err is a missing privilege.
 	Denied(err error) bool
+	// PolicyFailed reports whether err may come from evaluating a row security policy, which CheckUnsent explains.
+	PolicyFailed(err error) bool
 
 	// CheckServer reports a server or connection that a relay cannot use.
 	CheckServer(ctx context.Context) error
 	// CheckValue returns why a constraint or the type of a column rejects a value, or "".
 	CheckValue(ctx context.Context, column, value string) (string, error)
+	// CheckUnsent checks that the row security policies show the unsent rows. It must precede Ready.
+	CheckUnsent(ctx context.Context, idColumn string, unsent Unsent) (warnings []string, err error)
+	// CheckMoved is primary.Moves.Check. It follows each read of events.
+	CheckMoved(busy bool) error
 	// Ready fails while the table lock is lost or row security hides rows. Unless fresh, it may reuse a recent answer.
 	Ready(ctx context.Context, fresh bool) error
 
-	// Acquire takes the table lock, as event.Store specifies. Its name must never change, because older relays share it.
+	// Acquire takes the table lock, as event.Store specifies. Its name must never change, because relays of different releases share it.
 	Acquire(ctx context.Context, standby func(holder string)) (lost <-chan struct{}, err error)
 	// Identity names the table, the same from every address and after a failover. It is stored in Kafka: see package position.
 	Identity(ctx context.Context) (string, error)
@@ -43,13 +49,14 @@ type Backend interface {
 	Close() error
 }
 
-// RowSecurity is implemented by a Backend whose database has row security.
-type RowSecurity interface {
-	// PolicyFailed reports whether an error may come from evaluating a policy, which CheckUnsent explains.
-	PolicyFailed(err error) bool
-	// CheckUnsent checks that the policies show the unsent rows. It must precede Backend.Ready.
-	CheckUnsent(ctx context.Context, idColumn string, unsent Unsent) (warnings []string, err error)
-}
+// NoRowSecurity is embedded by the Backend of a database without row security.
+type NoRowSecurity struct{}
+
+// PolicyFailed implements Backend.
+func (NoRowSecurity) PolicyFailed(error) bool { return false }
+
+// CheckUnsent implements Backend.
+func (NoRowSecurity) CheckUnsent(context.Context, string, Unsent) ([]string, error) { return nil, nil }
 
 // Unsent describes the rows that a relay must be able to see.
 type Unsent struct {

@@ -43,8 +43,7 @@ type Index struct {
 	Unique, Partial bool
 }
 
-// Dialect returns the SQL for the table's database and time zone. It is not for use by applications.
-// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
+// Dialect returns the SQL for the table's database and time zone.
 func (c Catalog) Dialect() Dialect {
 	if c.Engine == outbox.Postgres {
 		return postgres{zone: c.Zone, charset: c.Charset}

@@ -36,7 +36,7 @@ func (s *tableDriver) CheckServer(ctx context.Context) error {
 func (l *layout) noteJSON() {
 	for _, name := range []string{l.cols.Payload, l.cols.Headers} {
 		if c, _ := l.catalog.column(name); c.Type == "json" {
-			l.Notices = append(l.Notices, fmt.Sprintf(
+			l.Diagnoses.Note(fmt.Sprintf(
 				"column %q is JSON: the server normalizes key order, whitespace and numbers, and the normalized text is published", c.Name))
 		}
 	}
@@ -52,9 +52,9 @@ func (l *layout) checkIDs() error {
 			"ALTER TABLE "+l.table+" ADD UNIQUE ("+col(c.Name)+")")
 	}
 	if l.cols.EventID == "" {
-		l.Notices = append(l.Notices, "no event id column is mapped; using the row id as the event id")
+		l.Diagnoses.Note("no event id column is mapped; using the row id as the event id")
 	} else if !l.catalog.unique(l.cols.EventID) {
-		l.Notices = append(l.Notices, fmt.Sprintf("column %q has no unique index, so a service can insert the same event twice", l.cols.EventID))
+		l.Diagnoses.Note(fmt.Sprintf("column %q has no unique index, so a service can insert the same event twice", l.cols.EventID))
 	}
 	return nil
 }

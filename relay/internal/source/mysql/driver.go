@@ -10,6 +10,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/locksession"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -18,6 +19,7 @@ import (
 
 // tableDriver implements table.Driver. Its methods may be called from several goroutines.
 type tableDriver struct {
+	backend.NoRowSecurity
 	config  *driver.Config // of a session; holds the password, never shown
 	server  server
 	options event.StoreOptions
@@ -34,8 +36,7 @@ type tableDriver struct {
 	owner locksession.Owner[*lockSession]
 }
 
-// TableAccess connects on behalf of the relay's store. It is not for use by applications.
-// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
+// TableAccess connects on behalf of the relay's store.
 func TableAccess(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 	o = table.WithDefaults(o)
 	config, err := parseURL(o.URL)

@@ -94,7 +94,7 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 			t.Run("not strict", func(t *testing.T) {
 				set(t, "sql_mode", "'NO_BACKSLASH_ESCAPES'")
 				s := openStore(t, u.String(), ownTable())
-				require.Contains(t, strings.Join(s.Notices(), "\n"), "not in STRICT mode")
+				require.Contains(t, strings.Join(s.Diagnoses().Notices(), "\n"), "not in STRICT mode")
 				works(t, s, u.String(), v, `it's a \ "quoted" key`)
 			})
 			t.Run("sessions that begin otherwise", func(t *testing.T) {
@@ -104,7 +104,7 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 			t.Run("SERIALIZABLE", func(t *testing.T) {
 				set(t, isolation, "'SERIALIZABLE'")
 				s := openStore(t, u.String(), ownTable())
-				require.Contains(t, strings.Join(s.Notices(), "\n"), "SERIALIZABLE")
+				require.Contains(t, strings.Join(s.Diagnoses().Notices(), "\n"), "SERIALIZABLE")
 				works(t, s, u.String(), v, "serial")
 			})
 			t.Run("another time zone", func(t *testing.T) {

@@ -22,8 +22,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
-// OpenLogTable describes a table to the relay's binlog reader. It is not for use by applications.
-// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
+// OpenLogTable describes a table to the relay's binlog reader.
 func OpenLogTable(ctx context.Context, url string, table event.Table) (_ *sqlstore.LogTable, err error) {
 	c, err := parseURL(url)
 	if err != nil {

@@ -275,7 +275,7 @@ func TestOpen_notices(t *testing.T) {
 		dsn, db := v.newDatabase(t, "")
 		own := ownTable()
 		own.TimeZone = "Asia/Shanghai"
-		require.Contains(t, strings.Join(openStore(t, dsn, own).Notices(), "\n"), "time_zone has no effect")
+		require.Contains(t, strings.Join(openStore(t, dsn, own).Diagnoses().Notices(), "\n"), "time_zone has no effect")
 		_, err := db.ExecContext(t.Context(), `CREATE TABLE plain (id BIGINT AUTO_INCREMENT PRIMARY KEY, payload JSON, status VARCHAR(9),
 retry_count INT, next_retry_at DATETIME(6), aggregate_id VARCHAR(9), KEY by_time (next_retry_at), KEY newest (status, aggregate_id DESC), KEY prefix (status, aggregate_id(3)),
 KEY due (status, next_retry_at, aggregate_id DESC))`)
@@ -283,7 +283,7 @@ KEY due (status, next_retry_at, aggregate_id DESC))`)
 		table := event.Table{Name: "plain", States: ownTable().States,
 			Columns: event.Columns{ID: "id", AggregateID: "aggregate_id", Payload: "payload",
 				Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at", UpdatedAt: "updated_at?", SentAt: "sent_at?"}}
-		notices := strings.Join(openStore(t, dsn, table).Notices(), "\n")
+		notices := strings.Join(openStore(t, dsn, table).Diagnoses().Notices(), "\n")
 		require.Contains(t, notices, "no columns for updated_at, sent_at")
 		require.Contains(t, notices, "no index returns new rows in order")
 		require.Contains(t, notices, "using the row id as the event id")
@@ -330,7 +330,7 @@ func TestOpen_SuggestedGrantLetsTheRelayMarkRows(t *testing.T) {
 			lost, err := s.Settle(t.Context(), []event.Outcome{{Row: e.Row, EventID: e.ID, From: event.StateNew, State: event.StateSent}})
 			require.NoError(t, err, "%+v", c)
 			require.Empty(t, lost)
-			require.Equal(t, c.withheld, strings.Contains(strings.Join(s.Notices(), "\n"), "GRANT UPDATE (`padding`)"))
+			require.Equal(t, c.withheld, strings.Contains(strings.Join(s.Diagnoses().Notices(), "\n"), "GRANT UPDATE (`padding`)"))
 			if c.needsPadding {
 				var padded bool
 				require.NoError(t, db.QueryRowContext(t.Context(), "SELECT padding <> '' FROM outbox_events WHERE status = 'SENT'").Scan(&padded))

@@ -46,7 +46,7 @@ func (s *tableDriver) TableBytes(ctx context.Context) (n int64, err error) {
 	return n, err
 }
 
-// LockRetention takes the table's retention lock, or returns nil if it is held. It is not for use by applications.
+// LockRetention takes the table's retention lock, or returns nil if it is held.
 func (s *tableDriver) LockRetention(ctx context.Context) (*backend.Lock, error) {
 	if s.rowImageDenied != nil { // The deletions would be logged with their payloads.
 		return nil, s.rowImageDenied

@@ -49,8 +49,7 @@ type tableDriver struct {
 	policies policyWatch
 }
 
-// TableAccess connects on behalf of the relay's store. It is not for use by applications.
-// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
+// TableAccess connects on behalf of the relay's store.
 func TableAccess(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 	o = table.WithDefaults(o)
 	p, err := pgconnect.Open(ctx, o, minVersion)
@@ -106,7 +105,7 @@ func (s *tableDriver) Plan(ctx context.Context, t *table.Layout) (table.Plan, er
 	if s.db.pooled {
 		l.notice("the connection goes through a pooler: prepared statements are disabled and settings are applied per transaction")
 	}
-	t.Warnings = append(t.Warnings, l.warnings...)
+	t.Diagnoses.Warn(l.warnings...)
 	return table.Plan{Scanner: s, Marker: s, Describe: s.describe, Blockers: s.blockers, Counts: s.counts, SweepFound: s.scanner.Recovered}, nil
 }
 

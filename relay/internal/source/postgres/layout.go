@@ -49,7 +49,7 @@ func (l *layout) usage(reason, fix string) error {
 }
 
 func (l *layout) notice(format string, args ...any) {
-	l.Notices = append(l.Notices, fmt.Sprintf(format, args...))
+	l.Diagnoses.Note(fmt.Sprintf(format, args...))
 }
 
 // setColumns completes the layout of a plain table.

@@ -17,8 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
-// LogAccess connects on behalf of the relay's WAL reader. It is not for use by applications.
-// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
+// LogAccess connects on behalf of the relay's WAL reader.
 func LogAccess(ctx context.Context, url string) (*pgtable.Access, error) {
 	o := table.WithDefaults(event.StoreOptions{URL: url, Relay: "tail"})
 	p, err := pgconnect.Open(ctx, o, minVersion)

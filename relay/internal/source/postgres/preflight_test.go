@@ -98,7 +98,7 @@ func TestOpen_Rights(t *testing.T) {
 			s := newSpace(t, server, ownDDL())
 			_, as := s.role("pw", "GRANT SELECT, UPDATE ON outbox_events TO ROLE")
 			st := s.open(func(o *event.StoreOptions) { o.URL = as })
-			require.NotEmpty(t, st.Notices())
+			require.NotEmpty(t, st.Diagnoses().Notices())
 			_, err := st.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1})
 			require.NoError(t, err, "without the cursor's table the store reads from the beginning")
 		})
@@ -223,7 +223,7 @@ func TestCase_F01_Password(t *testing.T) {
 	s := newSpace(t, server, ownDDL())
 	role, as := s.role(secret, "GRANT SELECT, UPDATE ON outbox_events TO ROLE")
 	st := s.open(func(o *event.StoreOptions) { o.URL = as })
-	for _, n := range st.Notices() {
+	for _, n := range st.Diagnoses().Notices() {
 		require.NotContains(t, n, secret)
 	}
 
@@ -270,8 +270,8 @@ func TestCase_C12_Pooler(t *testing.T) {
 
 	for _, claim := range []event.ClaimMode{event.ClaimRows, event.ClaimLanes} {
 		st := s.open(through, func(o *event.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
-		require.Contains(t, strings.Join(st.Notices(), "\n"), "pooler", claim)
-		require.Contains(t, strings.Join(st.Warnings(), "\n"), "stop all relays before changing either", claim)
+		require.Contains(t, strings.Join(st.Diagnoses().Notices(), "\n"), "pooler", claim)
+		require.Contains(t, strings.Join(st.Diagnoses().Warnings(), "\n"), "stop all relays before changing either", claim)
 	}
 }
 
@@ -320,7 +320,7 @@ func TestOpen_Notices(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
 	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, created_at) VALUES ('e', 'o', 'k', 'T', '{}', now() + interval '8 hours')`)
-	all := strings.Join(s.open(func(o *event.StoreOptions) { o.Table = articleTable() }).Notices(), "\n")
+	all := strings.Join(s.open(func(o *event.StoreOptions) { o.Table = articleTable() }).Diagnoses().Notices(), "\n")
 	for _, want := range []string{"jsonb", "updated_at", "kafka_offset", "cursor", "time_zone", "without a time zone"} {
 		require.Contains(t, all, want)
 	}

@@ -28,7 +28,7 @@ func (l *layout) checkIDs() error {
 		return usage(thing, "reuses the ids of deleted rows and has no unique event id, so consumers would mistake new events for duplicates",
 			"map a unique column with outbox.columns.event_id\nor create the table with INTEGER PRIMARY KEY AUTOINCREMENT")
 	}
-	l.Notices = append(l.Notices, fmt.Sprintf("ids of table %s can be reused after deletes; identifying events by %q", l.table, event))
+	l.Diagnoses.Note(fmt.Sprintf("ids of table %s can be reused after deletes; identifying events by %q", l.table, event))
 	return nil
 }
 
@@ -77,7 +77,7 @@ func (l *layout) readClocks(ctx context.Context, db *sql.DB) error {
 // checkPayload tells of columns that may change what was written.
 func (l *layout) checkPayload() error {
 	if c, _ := l.catalog.column(l.cols.Payload); affinityIsNumeric(c.FullType) {
-		l.Notices = append(l.Notices, fmt.Sprintf(
+		l.Diagnoses.Note(fmt.Sprintf(
 			"column %q is declared %s, which has numeric affinity: SQLite may alter the digits of a payload that is a bare number", c.Name, c.FullType))
 	}
 	return nil

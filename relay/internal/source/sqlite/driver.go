@@ -24,6 +24,7 @@ import (
 
 // tableDriver implements table.Driver. Its methods may be called from several goroutines.
 type tableDriver struct {
+	backend.NoRowSecurity
 	loc     location
 	file    os.FileInfo // of the file that is open
 	options event.StoreOptions
@@ -41,8 +42,7 @@ type tableDriver struct {
 	released chan struct{} // closed with owner
 }
 
-// TableAccess connects on behalf of the relay's store. It is not for use by applications.
-// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
+// TableAccess connects on behalf of the relay's store.
 func TableAccess(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 	o = table.WithDefaults(o)
 	loc, err := parseURL(o.URL)
@@ -204,3 +204,6 @@ func (s *tableDriver) setup(err error) error {
 	}
 	return e
 }
+
+// CheckMoved implements db.Backend. A file has no failover.
+func (*tableDriver) CheckMoved(bool) error { return nil }

@@ -55,7 +55,7 @@ func (s *tableDriver) TableBytes(ctx context.Context) (n int64, err error) {
 	return n, err
 }
 
-// LockRetention takes the table's retention lock, or returns nil if it is held. It is not for use by applications.
+// LockRetention takes the table's retention lock, or returns nil if it is held.
 func (s *tableDriver) LockRetention(ctx context.Context) (*backend.Lock, error) {
 	if err := s.checkUnreferenced(ctx); err != nil {
 		return nil, err

@@ -50,7 +50,7 @@ func TestCase_C13_reused_ids(t *testing.T) {
 			}
 			require.NoError(t, err)
 			defer s.Close()
-			require.Contains(t, strings.Join(s.Notices(), "\n"), c.notice)
+			require.Contains(t, strings.Join(s.Diagnoses().Notices(), "\n"), c.notice)
 		})
 	}
 }

@@ -26,14 +26,14 @@ type companionTable struct {
 // companionGuard returns nil if q has no use for a companion.
 func companionGuard(ctx context.Context, cfg *Target, q Queue, log *slog.Logger) (*dropped.Guard, error) {
 	s, ok := q.(*table.Store)
-	if !ok || table.CompanionOf(s) == nil {
+	if !ok || s.Companion() == nil {
 		return nil, nil
 	}
 	identity, err := s.Identity(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &dropped.Guard{Shared: cfg.Shared, Table: companionTable{table.CompanionOf(s), s}, Ledger: dropLedger(cfg, "companion", position.Names(identity)),
+	return &dropped.Guard{Shared: cfg.Shared, Table: companionTable{s.Companion(), s}, Ledger: dropLedger(cfg, "companion", position.Names(identity)),
 		Log: orDiscard(log), Optional: cfg.Relay.Claim != event.ClaimLanes, Refresh: time.Second}, nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
-	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
@@ -26,7 +25,7 @@ func withOtherPrivileges(ctx context.Context, cfg *Target, table *parked.Table, 
 	}
 	if role == Relay { // doctor checks the log itself
 		if log, unopened := ChangeLog(ctx, cfg, nil); unopened == nil {
-			others = append(others, log.(cdc.Checker).Check(ctx, true))
+			others = append(others, log.Check(ctx, true))
 			_ = log.Close()
 		}
 	}
@@ -80,7 +79,7 @@ func explainHidden(ctx context.Context, cfg *Target, err error) error {
 	}
 	log, denied := ChangeLog(ctx, cfg, nil)
 	if denied == nil {
-		denied = log.(cdc.Checker).Check(ctx, true)
+		denied = log.Check(ctx, true)
 		_ = log.Close()
 	}
 	setup := event.AsSetup(denied)

@@ -36,7 +36,7 @@ func (l *logOnly) Queue() Queue { return &parkedQueue{Store: l.table, outbox: l}
 // events of its key. It then looks at the outbox row, since the log does not show that a service has postponed it. An event
 // with a short delay keeps its place, and so needs only the second step.
 func (q *parkedQueue) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
-	got, due, err := table.FetchWithShortDelays(ctx, q.Store, f)
+	got, due, err := q.FetchWithShortDelays(ctx, f)
 	if q.outbox.cfg.Table().Own { // There an operator's retry leaves a short delay, and the outbox row's time must not undo it.
 		clear(due)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
-	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
@@ -219,7 +218,7 @@ func (c *modeChange) planEntry(ctx context.Context, table *parked.Table) (snapsh
 		return false, err
 	}
 	defer s.Close()
-	if err := s.Log.(cdc.Checker).Check(ctx, true); err != nil {
+	if err := s.Log.Check(ctx, true); err != nil {
 		return false, preflight.Join(err, checkSnapshotAccess(ctx, c.cfg, table))
 	}
 	parkedTable, err := c.parkedIdentity(ctx, table)
@@ -273,7 +272,7 @@ func (c *modeChange) wantsSnapshot(ctx context.Context, s *logSource, lanes Lane
 		return marks, err
 	}
 	errRows := errors.New("the table has rows")
-	err := s.Log.(cdc.Previewer).PreviewSnapshot(ctx, func(*event.Event) error { return errRows })
+	err := s.Log.PreviewSnapshot(ctx, func(*event.Event) error { return errRows })
 	if errors.Is(err, errRows) {
 		return false, logrelay.ErrSnapshotUnset
 	}

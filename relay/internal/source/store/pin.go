@@ -38,7 +38,7 @@ func NewPin(ctx context.Context, cfg *Target, q Queue) (p *Pin, err error) {
 // Hold checks a table that a marking relay has opened, now and after each read.
 func (p *Pin) Hold(ctx context.Context, opened event.Store) error {
 	s := opened.(*table.Store)
-	table.CheckFetches(s, p.Check)
+	s.CheckFetches(p.Check)
 	p.held.Store(s)
 	return p.Check(ctx)
 }

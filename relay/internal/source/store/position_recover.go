@@ -57,14 +57,11 @@ func (s *logSource) planRecovery(ctx context.Context, lost SourceStatus, locate 
 			starts, r.followsFormer = append(starts, c), true
 		}
 	}
-	starts = append(starts, &logrelay.Checkpoint{Position: r.bookmark.Position})
-	if slot, ok := s.Log.(cdc.Retainer); ok {
-		at, err := slot.Retained(ctx, lost.Position, r.bookmark.Position)
-		if err != nil {
-			return nil, err
-		}
-		starts = append(starts, &logrelay.Checkpoint{Position: at})
+	retained, err := s.Log.Retained(ctx, lost.Position, r.bookmark.Position)
+	if err != nil {
+		return nil, err
 	}
+	starts = append(starts, &logrelay.Checkpoint{Position: r.bookmark.Position}, &logrelay.Checkpoint{Position: retained})
 	for _, c := range starts {
 		if c.Position == nil {
 			continue
@@ -240,7 +237,7 @@ func (r *recovery) survey(ctx context.Context) error {
 		return r.sortOut(ctx, page, copies)
 	}
 	if r.from == nil {
-		err = r.Log.(cdc.Previewer).PreviewSnapshot(ctx, add)
+		err = r.Log.PreviewSnapshot(ctx, add)
 	} else {
 		_, err = r.readLog(ctx, func(events []*event.Event) (err error) {
 			for i := 0; err == nil && i < len(events); i++ {

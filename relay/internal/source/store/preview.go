@@ -8,7 +8,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
-	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -57,7 +56,7 @@ func WalkSnapshot(ctx context.Context, cfg *Target, visit func(*event.EventRow) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	enough, rule := errors.New("scan limit reached"), mapping.ScheduleRule(cfg.Table())
-	err = log.(cdc.Previewer).PreviewSnapshot(ctx, func(e *event.Event) error {
+	err = log.PreviewSnapshot(ctx, func(e *event.Event) error {
 		row := parked.RowOf(e)
 		row.BlocksKey = !e.NotBefore.IsZero() && rule.Kind(e.NotBefore, e.CreatedAt) == schedule.Ordinary
 		if visit(&row) {

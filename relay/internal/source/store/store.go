@@ -71,8 +71,6 @@ type Queue interface {
 	event.Store
 	event.Admin
 	retention.Table
-	Notices() []string
-	Warnings() []string
 	Diagnoses() diagnosis.List
 	Refusals(ctx context.Context) ([]preflight.Refusal, error)
 	Identity(ctx context.Context) (string, error)

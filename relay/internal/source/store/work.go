@@ -43,11 +43,7 @@ func UnreadLog(at cdc.Position, lag cdc.Lag) []Work {
 
 // StartWork returns the first start, if the database is holding it up.
 func (r *LogReader) StartWork(ctx context.Context) ([]Work, error) {
-	log, ok := r.Log.(cdc.Waiter)
-	if !ok {
-		return nil, nil
-	}
-	w, err := log.Waiting(ctx)
+	w, err := r.Log.Waiting(ctx)
 	if w == nil {
 		return nil, err
 	}

@@ -60,8 +60,7 @@ func (s *Store) LockRetention(ctx context.Context) (*db.Lock, error) {
 // TableBytes returns the size of the outbox table.
 func (s *Store) TableBytes(ctx context.Context) (int64, error) { return s.db.TableBytes(ctx) }
 
-// SQL describes the table to operators' commands and to retention. It is not for use by applications.
-// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
+// SQL describes the table to operators' commands and to retention.
 func (s *Store) SQL() *sqlstore.Admin {
 	a := s.db.SQL()
 	a.Columns, a.SkipDead, a.AllowCascade = s.m.Columns, s.skipsDead(), s.options.Table.AllowCascade
@@ -72,7 +71,7 @@ func (s *Store) SQL() *sqlstore.Admin {
 	return a
 }
 
-// Redirects returns the topics that operators chose for rows. It is for the relay, not for use by applications.
+// Redirects returns the topics that operators chose for rows.
 func (s *Store) Redirects(ctx context.Context, rows []event.RowID) (map[event.RowID]string, error) {
 	return s.SQL().Redirects(ctx, rows)
 }

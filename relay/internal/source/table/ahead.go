@@ -30,7 +30,7 @@ type Lookahead struct {
 	lastFetch            time.Duration
 }
 
-// HeldKeys tells the relay which keys wait behind an event that is dated ahead. It is not for use by applications.
+// HeldKeys tells the relay which keys wait behind an event that is dated ahead.
 func (s *Store) HeldKeys() event.HeldKeys { return &s.lookahead.Holds }
 
 // refreshLookahead costs nothing on a table where no key waits and reads are quick.

@@ -9,7 +9,7 @@ import (
 
 // CheckFetches makes each Fetch of a store depend on check, which runs after the read, because only that shows which server the
 // read has seen. Call it before the store is used.
-func CheckFetches(s *Store, check func(context.Context) error) { s.afterScan = check }
+func (s *Store) CheckFetches(check func(context.Context) error) { s.afterScan = check }
 
 func (s *Store) checkedScan(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	got, err := s.plan.Scanner.Fetch(ctx, f)

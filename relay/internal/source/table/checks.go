@@ -301,7 +301,7 @@ func (s *Store) checkPrivilege(ctx context.Context, privilege, table string, sta
 		if _, _, err := s.scalar(ctx, "EXPLAIN "+statement+" WHERE FALSE"); s.db.Denied(err) {
 			return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + table, Err: err,
 				Reason: fmt.Sprintf("user %s needs %s on it", s.User, privilege), Fix: fmt.Sprintf("GRANT %s ON %s TO %s", privilege, table, s.User)}
-		} else if secured, ok := s.db.(db.RowSecurity); err != nil && (!ok || table != s.Table || !secured.PolicyFailed(err)) {
+		} else if err != nil && (table != s.Table || !s.db.PolicyFailed(err)) {
 			return fmt.Errorf("check access to table %s: %w", table, err)
 		}
 	}
@@ -309,10 +309,6 @@ func (s *Store) checkPrivilege(ctx context.Context, privilege, table string, sta
 }
 
 func (s *Store) checkPolicies(ctx context.Context) error {
-	secured, ok := s.db.(db.RowSecurity)
-	if !ok {
-		return nil
-	}
 	c := &s.m.Columns
 	unsent := db.Unsent{Condition: s.unsent(), Marker: cmp.Or(c.Status, c.SentAt)}
 	if s.m.Marker == mapping.ByStatus {
@@ -323,7 +319,7 @@ func (s *Store) checkPolicies(ctx context.Context) error {
 	} else if s.m.Marker == mapping.ByNullTime && !s.zeroUnsent {
 		unsent.Values = []string{"NULL"}
 	}
-	warnings, err := secured.CheckUnsent(ctx, s.m.ID[0], unsent)
+	warnings, err := s.db.CheckUnsent(ctx, s.m.ID[0], unsent)
 	s.diagnoses.Warn(warnings...)
 	return err
 }

@@ -20,9 +20,9 @@ const (
 // Companion is what package dropped needs of a companion table. It is apart from Store, whose methods are public.
 type Companion struct{ s *Store }
 
-// CompanionOf returns nil if the mapping does not use a companion. Some mappings fall back to the plain layout just
+// Companion returns nil if the mapping does not use a companion. Some mappings fall back to the plain layout just
 // because theirs is missing, so those count as using one.
-func CompanionOf(s *Store) *Companion {
+func (s *Store) Companion() *Companion {
 	c := &Companion{s}
 	if c.InUse() || !s.options.Table.Own && (s.companionOptional() || mapping.Listed(s.options.Table)) {
 		return c

@@ -33,12 +33,11 @@ type Driver interface {
 }
 
 // Layout describes a plain table to its driver. An integer gives the order of its rows, each field has a column, and a
-// row's state is in the row. The driver appends to Notices and Warnings, or to Diagnoses if doctor is to fail.
+// row's state is in the row. The driver adds what it notices to Diagnoses.
 type Layout struct {
 	state.Table
-	Options           event.StoreOptions
-	Notices, Warnings []string
-	Diagnoses         diagnosis.List
+	Options   event.StoreOptions
+	Diagnoses diagnosis.List
 	// Lanes are set before Scanner.Own returns to the relay.
 	Lanes *Lanes
 	// Retries has the failures of a table without a status column. The store records them after each mark.

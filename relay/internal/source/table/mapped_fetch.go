@@ -32,8 +32,8 @@ func (s *mapped) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error
 	}
 	s.lookahead.Begin(f) // Each pass holds keys back by itself, so the holds only tell the relay about them.
 	err := b.fill(ctx)
-	if driver, ok := s.db.(interface{ CheckMoved(busy bool) error }); ok && err == nil {
-		err = driver.CheckMoved(len(f.Busy) > 0)
+	if err == nil {
+		err = s.db.CheckMoved(len(f.Busy) > 0)
 	}
 	if err != nil {
 		s.pass = pass{} // it has moved past rows that are not returned

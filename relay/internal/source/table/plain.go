@@ -35,8 +35,6 @@ func (s *Store) planPlain(ctx context.Context, keepsPadding bool) error {
 	p := &plain{store: s, layout: l, marker: plan.Marker}
 	plan.Marker = p
 	s.plan, s.layout, s.claims = plan, p, &l.Claims
-	s.diagnoses.Note(l.Notices...)
-	s.diagnoses.Warn(l.Warnings...)
 	s.diagnoses.Add(l.Diagnoses...)
 	return nil
 }

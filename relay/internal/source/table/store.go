@@ -75,12 +75,12 @@ type layout interface {
 
 // Fetch implements event.Store.
 func (s *Store) Fetch(ctx context.Context, f event.Fetch) (event.Fetched, error) {
-	got, _, err := FetchWithShortDelays(ctx, s, f)
+	got, _, err := s.FetchWithShortDelays(ctx, f)
 	return got, err
 }
 
-// FetchWithShortDelays is Store.Fetch, and also returns the due times of the events of the kind schedule.Short.
-func FetchWithShortDelays(ctx context.Context, s *Store, f event.Fetch) (got event.Fetched, short map[event.RowID]time.Time, err error) {
+// FetchWithShortDelays is Fetch, and also returns the due times of the events of the kind schedule.Short.
+func (s *Store) FetchWithShortDelays(ctx context.Context, f event.Fetch) (got event.Fetched, short map[event.RowID]time.Time, err error) {
 	f, _ = s.held.Begin(f)
 	if f.Limit = max(f.Limit, 1); s.lanes.none() {
 		return s.held.End(got), nil, nil
@@ -118,13 +118,7 @@ func (s *Store) SweepFound() int64 {
 	return s.plan.SweepFound()
 }
 
-// Notices are facts about the table, logged at start.
-func (s *Store) Notices() []string { return s.diagnoses.Notices() }
-
-// Warnings are problems that an operator should fix, logged at start.
-func (s *Store) Warnings() []string { return s.diagnoses.Warnings() }
-
-// Diagnoses has the notices and the warnings as values, for postrider doctor. It is not for use by applications.
+// Diagnoses are what opening the table has found. A relay logs them at its start, and doctor reports them.
 func (s *Store) Diagnoses() diagnosis.List { return s.diagnoses }
 
 // Acquire implements event.Store.

@@ -17,17 +17,8 @@ const (
 	zoneMinRows   = 10
 )
 
-// CheckTimeZone returns a warning if the newest rows seem to be written in another time zone than the one in which the
+// DiagnoseTimeZone finds out whether the newest rows seem to be written in another time zone than the one in which the
 // relay reads zoneless columns. previous is the marker that the last call returned, or "".
-func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error) {
-	found, marker, err := s.DiagnoseTimeZone(ctx, previous)
-	if found != nil {
-		warning = found.Error()
-	}
-	return warning, marker, err
-}
-
-// DiagnoseTimeZone is CheckTimeZone for postrider doctor. It is not for use by applications.
 func (s *Store) DiagnoseTimeZone(ctx context.Context, previous string) (found *diagnosis.Diagnosis, marker string, err error) {
 	a, c := s.SQL(), &s.m.Columns
 	zoneless := func(column string) bool {

@@ -3,18 +3,20 @@ package consumertest
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 // clients are those of the world's cluster.
 type clients struct{ w *world }
+
+func (clients) TransactionTimeout() time.Duration { return 0 }
 
 func (c clients) Client(more ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.w.seed), kgo.DisableClientMetrics()}, more...)...)
@@ -47,7 +49,7 @@ func TestDeadLetters_OfTheConsumer(t *testing.T) {
 			require.False(t, l.First.IsZero())
 		}
 		require.Equal(t, string(want), l.Class, l.EventID)
-		require.False(t, deadfacts.Of(l).OtherClient, "the tools recognize the consumer by the order of its headers")
+		require.False(t, l.Facts.OtherClient, "the tools recognize the consumer by the order of its headers")
 		require.Equal(t, []any{w.group, w.topic, int32(0)}, []any{l.Group, l.Topic, l.OriginPartition})
 	}
 

@@ -135,7 +135,7 @@ func (d *database) compare(t *testing.T, table table, defaults []string) {
 	polled := poll(ctx, t, &cfg.Config)
 	require.Len(t, polled, rowsPerTable)
 	var snapshot, streamed []string
-	require.NoError(t, log.(cdc.Previewer).PreviewSnapshot(ctx, func(e *event.Event) error {
+	require.NoError(t, log.PreviewSnapshot(ctx, func(e *event.Event) error {
 		snapshot = append(snapshot, describe(e))
 		return nil
 	}))

@@ -53,13 +53,9 @@ func (s *session) isSent(ctx context.Context, c cdc.Change) (bool, error) {
 var errFound = errors.New("found an unsent row")
 
 func (s *session) findUnsent(ctx context.Context) (bool, error) {
-	table, ok := s.o.Log.(cdc.Previewer)
-	if !ok {
-		return false, nil
-	}
 	search, cancel := context.WithTimeout(ctx, unsentSearchLimit)
 	defer cancel()
-	switch err := table.PreviewSnapshot(search, func(*event.Event) error { return errFound }); {
+	switch err := s.o.Log.PreviewSnapshot(search, func(*event.Event) error { return errFound }); {
 	case errors.Is(err, errFound):
 		return true, nil
 	case search.Err() != nil, OperatorError(err) != nil: // A relay needs no SELECT privilege once it has a position.

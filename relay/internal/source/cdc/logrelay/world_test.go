@@ -197,6 +197,8 @@ func (n *node) Drop(context.Context) error {
 
 func (n *node) Close() error { return nil }
 
+func (n *node) PreviewSnapshot(context.Context, func(*event.Event) error) error { return nil }
+
 func (n *node) State(ctx context.Context) (int64, string, error) {
 	defer n.turn()()
 	seq, start := n.seq, n.start

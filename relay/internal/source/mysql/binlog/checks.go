@@ -49,7 +49,7 @@ func (l *log) check(ctx context.Context, durable bool) error {
 	return &event.SetupError{Kind: kind, Thing: "binlog", Reason: strings.Join(p.reasons, "; "), Fix: strings.Join(p.fixes, "\n")}
 }
 
-// Check implements cdc.Checker.
+// Check implements cdc.Log.
 func (l *log) Check(ctx context.Context, durable bool) error { return l.check(ctx, durable) }
 
 func (l *log) checkSettings(p *problems, settings map[string]string) {

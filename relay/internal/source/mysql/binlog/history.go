@@ -236,3 +236,11 @@ func (l *log) Barrier(ctx context.Context) (passed func(cdc.Position) bool, err 
 		return err == nil && p.done.Contain(end.done) && (l.table.MariaDB || p.server != end.server || !p.at.before(at))
 	}, nil
 }
+
+// Waiting implements cdc.Log. The binlog has no slot to wait for.
+func (*log) Waiting(context.Context) (*cdc.Wait, error) { return nil, nil }
+
+// Retained implements cdc.Log. The server keeps no position for a reader.
+func (*log) Retained(context.Context, *cdc.Position, *cdc.Position) (*cdc.Position, error) {
+	return nil, nil
+}

@@ -111,7 +111,7 @@ func (l *walLog) checkColumns(ctx context.Context, t *pgtable.Table) error {
 		"map another column in outbox.columns\nor set relay.after_send: mark")
 }
 
-// Check implements cdc.Checker.
+// Check implements cdc.Log.
 func (l *walLog) Check(ctx context.Context, durable bool) error {
 	t, s, err := l.inspect(ctx)
 	if hidden, ok := errors.AsType[*db.HiddenError](err); ok {

@@ -6,7 +6,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// PreviewSnapshot implements cdc.Previewer.
+// PreviewSnapshot implements cdc.Log.
 func (l *walLog) PreviewSnapshot(ctx context.Context, visit func(*event.Event) error) error {
 	t, _, err := l.inspect(ctx)
 	if err != nil {

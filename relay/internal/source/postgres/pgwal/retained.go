@@ -7,7 +7,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
-// Retained implements cdc.Retainer. The slot is confirmed only up to a committed checkpoint, and pg_upgrade migrates
+// Retained implements cdc.Log. The slot is confirmed only up to a committed checkpoint, and pg_upgrade migrates
 // only a slot that has nothing left to send.
 func (l *walLog) Retained(ctx context.Context, published, earlier *cdc.Position) (*cdc.Position, error) {
 	s, err := l.state(ctx, l.name)

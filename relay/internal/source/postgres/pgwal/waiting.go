@@ -26,7 +26,7 @@ LEFT JOIN pg_stat_activity a ON a.backend_xid = k.transactionid AND a.leader_pid
 LEFT JOIN pg_prepared_xacts p ON p.transaction = k.transactionid
 WHERE s.slot_name = $1::text AND s.confirmed_flush_lsn IS NULL`
 
-// Waiting implements cdc.Waiter. Creating a slot waits for every open write transaction of the server.
+// Waiting implements cdc.Log. Creating a slot waits for every open write transaction of the server.
 func (l *walLog) Waiting(ctx context.Context) (*cdc.Wait, error) { return l.slotWait(ctx, l.name) }
 
 func (l *walLog) slotWait(ctx context.Context, slot string) (*cdc.Wait, error) {

@@ -23,7 +23,7 @@ func (l *Reader) CheckTakeover(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, logCheckTimeout)
 	defer cancel()
-	if err := l.Log.(cdc.Checker).Check(ctx, true); err != nil {
+	if err := l.Log.Check(ctx, true); err != nil {
 		return err
 	}
 	source, err := store.ShowSource(ctx, l.Config)
@@ -37,7 +37,7 @@ func (l *Reader) CheckTakeover(ctx context.Context) error {
 func (l *Reader) CheckPrivileges(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, logCheckTimeout)
 	defer cancel()
-	if setup := event.AsSetup(l.Log.(cdc.Checker).Check(ctx, true)); setup != nil && setup.Kind == event.SetupPermission {
+	if setup := event.AsSetup(l.Log.Check(ctx, true)); setup != nil && setup.Kind == event.SetupPermission {
 		return setup
 	}
 	return nil

@@ -15,7 +15,7 @@ func FuzzCursorHoldsOnlyLiterals(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, value string) {
 		for _, engine := range []string{"postgres", "mysql", "sqlite"} {
-			a := Admin{Engine: engine, Mapped: struct{ Layout }{}}
+			a := Admin{Engine: engine, Mapped: struct{ Mapped }{}}
 			values, err := a.decodeCursor(encodeCursor([]string{value}), 1)
 			if err != nil || value == "" {
 				continue

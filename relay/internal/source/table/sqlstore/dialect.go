@@ -39,7 +39,7 @@ type Admin struct {
 	Encode func(event.Filter) event.Filter
 
 	// Mapped is the layout of a table that is not plain.
-	Mapped Layout
+	Mapped Mapped
 
 	rare       string // cached by rareSource
 	descending bool   // list the newest rows first

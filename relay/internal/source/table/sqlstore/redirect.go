@@ -29,8 +29,9 @@ func KeepRedirect(c *event.Columns, lastError, cleared string) string {
 	return "CASE WHEN " + redirect.Noted(lastError) + " THEN " + lastError + " ELSE " + cleared + " END"
 }
 
-// companionNotes is a Layout that can keep redirect notes outside the table.
-type companionNotes interface {
+// Mapped is the Layout of a table that may have a companion, which can hold the redirect notes.
+type Mapped interface {
+	Layout
 	Redirected() string
 	NoteTopic(ctx context.Context, id, topic string) (stored bool, err error)
 }
@@ -40,8 +41,8 @@ func (a *Admin) redirected() string {
 	if a.HasOwnTopic() || !a.KeepsDiscarded() {
 		return "FALSE"
 	}
-	if notes, ok := a.Mapped.(companionNotes); ok {
-		return notes.Redirected()
+	if a.Mapped != nil {
+		return a.Mapped.Redirected()
 	}
 	return redirect.Noted(a.Text(a.Columns.LastError))
 }
@@ -67,8 +68,8 @@ func (a *Admin) SetTopic(ctx context.Context, row event.RowID, topic string) err
 		_, err := a.execute(ctx, a.Updating(c.Topic), a.set(c.Topic, a.DB().Literal(topic)), ids, "TRUE")
 		return err
 	}
-	if notes, ok := a.Mapped.(companionNotes); ok {
-		if stored, err := notes.NoteTopic(ctx, string(row), topic); stored || err != nil {
+	if a.Mapped != nil {
+		if stored, err := a.Mapped.NoteTopic(ctx, string(row), topic); stored || err != nil {
 			return err
 		}
 	}

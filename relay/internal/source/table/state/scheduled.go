@@ -55,12 +55,6 @@ func (t Table) Schedules(sql SQL, pending string, relayDelay time.Duration) (ahe
 		only(timed, pending, scheduled, untried)
 }
 
-// HasSchedule is the last result of Schedules. It is released API, because each database's TableAccess leads to it.
-func (t Table) HasSchedule(sql SQL, pending string, relayDelay time.Duration) string {
-	_, _, scheduled := t.Schedules(sql, pending, relayDelay)
-	return scheduled
-}
-
 // delayExceeds compares the retry time with created_at and updated_at, and leaves out a NULL. It returns the condition that
 // the comparison has the given result, which never holds if both are NULL.
 func (t Table) delayExceeds(sql SQL, afterCreation, afterUpdate time.Duration, result string) string {
