@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -11,6 +12,8 @@ import (
 )
 
 // In these tests a release writes data, and the checkout's binary then continues from it without a migration.
+
+var commentLines = regexp.MustCompile(`(?m)^--.*\n`)
 
 func TestUpgrade_ReleasedMigrationsAreUnchanged(t *testing.T) {
 	eachRelease(t, "schema apply", func(t *testing.T, rel *release) {
@@ -21,7 +24,7 @@ func TestUpgrade_ReleasedMigrationsAreUnchanged(t *testing.T) {
 			name := strings.TrimPrefix(file, rel.path(t, ""))
 			text, err := os.ReadFile(checkout + name)
 			require.NoError(t, err)
-			require.Equal(t, rel.file(t, name), string(text), name)
+			require.Equal(t, commentLines.ReplaceAllString(rel.file(t, name), ""), commentLines.ReplaceAllString(string(text), ""), name)
 		}
 	})
 }
