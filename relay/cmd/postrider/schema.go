@@ -15,7 +15,6 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/setup/sqlnotes"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/schema"
 )
@@ -129,7 +128,6 @@ func schemaPrint(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			text = sqlnotes.Correct(text)
 			if format == "json" {
 				return printJSON(c.out, map[string]any{"dialect": d, "version": schema.Latest(d, only...), "sql": text})
 			}

@@ -2,10 +2,11 @@
 -- Plain SQL that any migration tool can run; running it twice changes nothing.
 
 -- Events of the services, written in their own transactions.
+-- next_retry_at is also set for a scheduled event: it holds the time at which the event is due.
 --
 -- payload is LONGBLOB because what a service wrote is what Kafka gets: Avro, Protobuf and NUL pass as
 -- well as JSON, and nothing is parsed or normalised. To read it in SQL: CONVERT(payload USING utf8mb4).
--- A service that prefers JSON or text may use a table of its own; the relay takes all of them.
+-- For a JSON or text column, print this file with --payload.
 -- headers is text with a check, not JSON: MySQL would re-order its
 -- names and re-write its numbers, and the binary log would show a third form.
 --

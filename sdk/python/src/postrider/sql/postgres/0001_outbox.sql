@@ -1,22 +1,19 @@
--- Postrider's outbox on PostgreSQL 15 and later.
+-- Postrider's outbox on PostgreSQL 13 and later.
 -- Plain SQL that any migration tool can run; running it twice changes nothing.
 
 -- Events of the services, written in their own transactions.
+-- next_retry_at is also set for a scheduled event: it holds the time at which the event is due.
 --
 -- payload is BYTEA because what a service wrote is what Kafka gets: Avro, Protobuf and NUL pass as
 -- well as JSON, nothing is parsed on the way in and nothing is normalised. To read it in psql:
--- convert_from(payload, 'UTF8'). To write it in SQL: convert_to('{"a": 1}', 'UTF8'). A service that
--- prefers json, jsonb or text may use a table of its own; the relay takes all of them.
+-- convert_from(payload, 'UTF8'). To write it in SQL: convert_to('{"a": 1}', 'UTF8').
+-- For a json, jsonb or text column, print this file with --payload.
 -- headers is JSON, not JSONB: the text is kept, order and U+0000 included.
 --
--- Marking an event as sent must be a heap-only (HOT) update, for that is three times faster. So there
--- is no index over status, updated_at, sent_at or the receipt, nor one whose WHERE mentions them, and
--- more than half of each page is left free for the second version of its rows, which the receipt makes
--- longer. The relay finds new events by a cursor over id and looks after the ids that commit late.
+-- Marking an event as sent must be a heap-only (HOT) update. Do not index status, updated_at,
+-- sent_at or the kafka_ columns, or use them in an index's WHERE clause, and keep the fillfactor.
 --
--- Every business transaction pays for this table's INSERT, so what it costs was measured: a CHECK over
--- status takes 11 of 66 microseconds, VARCHAR(n) instead of TEXT two. There is neither. Only the relay
--- writes status: NEW, SENDING, SENT, FAILED, DEAD.
+-- status is NEW, SENDING, SENT, FAILED or DEAD. It has no CHECK, which would slow every insert.
 --
 -- event_id compares by bytes (COLLATE "C"): faster, and safe from a change of the system's locale.
 CREATE TABLE IF NOT EXISTS outbox_events (

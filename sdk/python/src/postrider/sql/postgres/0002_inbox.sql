@@ -1,4 +1,4 @@
--- Postrider's inbox on PostgreSQL 15 and later: for a consumer's database, with or without an outbox.
+-- Postrider's inbox on PostgreSQL 13 and later: for a consumer's database, with or without an outbox.
 -- Plain SQL that any migration tool can run; running it twice changes nothing.
 
 -- Events that a consumer group has applied, written in the handler's transaction. Unique per group:

@@ -5,6 +5,7 @@
 -- compare as text and read well. strftime('%Y-%m-%dT%H:%M:%fZ', 'now') makes one.
 
 -- Events of the services, written in their own transactions.
+-- next_retry_at is also set for a scheduled event: it holds the time at which the event is due.
 --
 -- AUTOINCREMENT, so that the id of a deleted row is never handed out again.
 -- payload has BLOB affinity, which keeps every value as it was written, text or bytes.
