@@ -17,9 +17,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
-// standbyEvery is how often a relay looks whether the member that it stands by for has left.
-const standbyEvery = time.Second
-
 // Guard checks one table against the binding of an outbox name.
 type Guard struct {
 	topic   *control.Topic
@@ -49,24 +46,11 @@ func (g *Guard) Check(ctx context.Context) error {
 	return err
 }
 
-// Admit must succeed before a relay joins the group. It lets the table take over what is known of the outbox. It calls
-// accepted as soon as Check would pass, since it may then have to wait for another relay.
-func (g *Guard) Admit(ctx context.Context, accepted func()) error {
+// Admit must succeed before a relay joins the group. It lets the table take over what is known of the outbox.
+func (g *Guard) Admit(ctx context.Context) error {
 	d, err := g.awaitDecision(ctx)
 	if err != nil {
 		return err
-	}
-	if accepted(); d.StandbyFor != "" {
-		g.topic.Conn.Log.Warn("a relay of an earlier release is running, and nothing shows that it uses this database server; standing by until it stops",
-			"member", d.StandbyFor, "advice", "if this database is a copy, stop this relay and give it a unique outbox.name")
-	}
-	for d.StandbyFor != "" {
-		if !task.Sleep(ctx, standbyEvery) {
-			return ctx.Err()
-		}
-		if d, err = g.awaitDecision(ctx); err != nil {
-			return err
-		}
 	}
 	if err := g.search(ctx, d); err != nil {
 		return err

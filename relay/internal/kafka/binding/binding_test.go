@@ -36,7 +36,7 @@ func TestAdmit_AtLeastOnceRelayRefusesProgressOfANewerRelease(t *testing.T) {
 	require.NoError(t, client.BeginTransaction())
 	require.NoError(t, client.ProduceSync(t.Context(), newer).FirstErr())
 	require.NoError(t, client.EndTransaction(t.Context(), kgo.TryCommit))
-	require.ErrorContains(t, g.Admit(t.Context(), func() {}), "written by a newer version of the relay")
+	require.ErrorContains(t, g.Admit(t.Context()), "written by a newer version of the relay")
 }
 
 // restartedServer has been restarted since the binding was written.
@@ -46,7 +46,6 @@ func (restartedServer) Origin(context.Context) (position.Origin, error) {
 	return position.Origin{Server: "db", Started: 2}, nil
 }
 func (restartedServer) Contradicts(context.Context, position.Origin) (bool, error) { return false, nil }
-func (restartedServer) Shared(context.Context) (bool, error)                       { return false, nil }
 
 // unmarkedTable shows its last published event as unsent.
 type unmarkedTable struct{ restartedServer }

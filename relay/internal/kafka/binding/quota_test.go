@@ -34,7 +34,7 @@ func TestGuard_RecordWaitsForTheTakeoverOnlyWhileThrottled(t *testing.T) {
 		})
 		_, err := g.topic.Conn.Admin().ListGroups(t.Context())
 		require.NoError(t, err)
-		require.NoError(t, g.Admit(t.Context(), func() {}))
+		require.NoError(t, g.Admit(t.Context()))
 		return g
 	}
 	recorded := func(g *Guard) bool {

@@ -53,22 +53,20 @@ func (b balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.Gr
 	return consumers, topics, nil
 }
 
-// offer is what a member tells the group's leader when it joins. The zero value is that of an older release.
+// offer is what a member tells the group's leader when it joins.
 type offer struct {
-	active       int  // It wants this many relays to hold lanes. 0 means all of them.
+	active       int  // It wants this many relays to hold lanes.
 	unable       bool // It has lost its database, or its work keeps failing.
 	woken        bool // Its process calls Wake, which only helps a relay that has lanes.
 	manyOutboxes bool // Its process is in the groups of other outboxes too.
-	// Only 0.4.0 sets needsLane. It can record its database address in no other way, and asks for rebalances until it has.
-	needsLane bool
 }
 
 // An offer follows the member's metadata, where brokers and other releases ignore it. It consists of this marker, two bytes
-// for offer.active, and one of flags.
+// for offer.active, and one of flags. Their fourth bit is taken, because 0.4.0 sets it.
 const offerMarker = "postrider1"
 
 func (o *offer) flags() []*bool {
-	return []*bool{&o.unable, &o.woken, &o.manyOutboxes, &o.needsLane}
+	return []*bool{&o.unable, &o.woken, &o.manyOutboxes}
 }
 
 func (o offer) appendTo(metadata []byte) []byte {
@@ -100,14 +98,10 @@ type candidate struct {
 	owner bool // It holds lanes now.
 }
 
-// chooseStandbys returns the members that get no lanes. There are none while an older release is a member, because it would
-// spread the lanes whenever it is the leader, and would never ask for help.
+// chooseStandbys returns the members that get no lanes.
 func chooseStandbys(members []candidate) (standbys []string) {
-	active, able := 0, 0
+	active, able := 1, 0
 	for _, m := range members {
-		if m.active == 0 {
-			return nil
-		}
 		active = max(active, m.active)
 		if !m.unable {
 			able++
@@ -121,7 +115,6 @@ func chooseStandbys(members []candidate) (standbys []string) {
 			trueFirst(!a.unable, !b.unable),
 			trueFirst(a.unable && a.owner, b.unable && b.owner), // If all are unable, a move gains nothing.
 			cmp.Compare(b.active, a.active),                     // A relay that has asked for help must stay to judge it.
-			trueFirst(a.needsLane, b.needsLane),
 			// Among many outboxes only the hash counts. The relay that starts first would otherwise keep them all.
 			trueFirst(a.woken && !a.manyOutboxes, b.woken && !b.manyOutboxes),
 			trueFirst(a.owner && !a.manyOutboxes, b.owner && !b.manyOutboxes),

@@ -20,7 +20,6 @@ func TestChooseStandbys(t *testing.T) {
 	}{
 		"a relay that joins changes nothing": {candidate{offer: one, owner: true}, candidate{offer: one}, []string{"b"}},
 		"one wants help":                     {candidate{offer: offer{active: 2}, owner: true}, candidate{offer: one}, nil},
-		"an older release shares":            {candidate{offer: one, owner: true}, candidate{}, nil},
 		"the owner has lost its database":    {candidate{offer: offer{active: 1, unable: true, woken: true}, owner: true}, candidate{offer: one}, []string{"a"}},
 		"all have lost the database":         {candidate{offer: offer{active: 1, unable: true}, owner: true}, candidate{offer: offer{active: 1, unable: true}}, []string{"b"}},
 		"all fail, and the other is woken":   {candidate{offer: offer{active: 1, unable: true}, owner: true}, candidate{offer: offer{active: 1, unable: true, woken: true}}, []string{"b"}},
@@ -28,7 +27,6 @@ func TestChooseStandbys(t *testing.T) {
 		"a failing relay is no help":         {candidate{offer: offer{active: 2}, owner: true}, candidate{offer: offer{active: 1, unable: true}}, []string{"b"}},
 		"both owners fail":                   {candidate{offer: offer{active: 2, unable: true}, owner: true}, candidate{offer: offer{active: 2, unable: true}, owner: true}, nil},
 		"only the other one is woken":        {candidate{offer: one, owner: true}, candidate{offer: offer{active: 1, woken: true}}, []string{"a"}},
-		"0.4.0 has an address to record":     {candidate{offer: offer{active: 1, woken: true}, owner: true}, candidate{offer: offer{active: 1, needsLane: true}}, []string{"a"}},
 		"both are woken":                     {candidate{offer: offer{active: 1, woken: true}, owner: true}, candidate{offer: offer{active: 1, woken: true}}, []string{"b"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -96,7 +94,7 @@ func FuzzOffer(f *testing.F) {
 	f.Add([]byte(offerMarker), uint16(1000), false, true, false)
 	f.Fuzz(func(t *testing.T, metadata []byte, active uint16, down, woken, many bool) {
 		require.GreaterOrEqual(t, parseOffer(metadata).active, 0)
-		o := offer{int(active), down, woken, many, down != woken}
+		o := offer{int(active), down, woken, many}
 		require.Equal(t, o, parseOffer(o.appendTo(metadata)))
 	})
 }

@@ -44,7 +44,7 @@ func newGroup(t testing.TB, seed string, o control.Options, opts conn.Options, m
 	t.Helper()
 	o.SessionTimeout = cmp.Or(o.SessionTimeout, 10*time.Second)
 	topic := control.New(connect(t, seed, opts, more...), o)
-	g := New(topic, binding.New(topic, lineage.NewSite(topic.Table, lineage.Options{Outbox: topic.Outbox})), Options{DrainTimeout: drainTimeout})
+	g := New(topic, binding.New(topic, lineage.NewSite(topic.Table, lineage.Options{Outbox: topic.Outbox})), Options{DrainTimeout: drainTimeout, Standbys: Standbys{MinActive: int(topic.Lanes)}})
 	t.Cleanup(g.Close)
 	return g
 }
@@ -65,7 +65,7 @@ func startIn(t testing.TB, p kafkatest.GroupEnv, o control.Options, k *kafkatest
 // offlineGroup is for tests that make no request.
 func offlineGroup(cfg settings.Config, log *slog.Logger) *Group {
 	topic := &control.Topic{Name: "x.postrider", Run: "a-01020304", Conn: &conn.Conn{Network: &conn.Network{}, Config: cfg, Log: log}}
-	return New(topic, binding.New(topic, lineage.NewSite(topic.Table, lineage.Options{Outbox: topic.Outbox})), Options{DrainTimeout: drainTimeout})
+	return New(topic, binding.New(topic, lineage.NewSite(topic.Table, lineage.Options{Outbox: topic.Outbox})), Options{DrainTimeout: drainTimeout, Standbys: Standbys{MinActive: int(topic.Lanes)}})
 }
 
 var discard = slog.New(slog.DiscardHandler)

@@ -10,10 +10,9 @@ import (
 	"github.com/postrider/postrider/relay/internal/task/attempts"
 )
 
-// Standbys lets only as many relays hold lanes as are useful. With the zero value, all of them do. So they do under KIP-848,
-// where the brokers assign the lanes.
+// Standbys lets only as many relays hold lanes as are useful. Under KIP-848 all of them do, because the brokers assign the lanes.
 type Standbys struct {
-	MinActive int
+	MinActive int          // It is at least 1.
 	Woken     *atomic.Bool // It says that the application calls Wake, and may be nil.
 
 	FailingAfter time.Duration     // A relay offers its lanes once its own work has failed for this long.
@@ -45,9 +44,6 @@ func (s *standby) offer() offer {
 }
 
 func (s *standby) current() offer {
-	if s.MinActive == 0 {
-		return offer{}
-	}
 	assigned, _, _ := s.group.Ownership.assignment()
 	return offer{
 		active: max(s.MinActive, int(s.wanted.Load())), unable: s.databaseDown() || s.failing.Load() || s.declines.Load() && len(assigned) == 0,
@@ -58,7 +54,7 @@ func (s *standby) current() offer {
 // run follows the load, the database and the relay's failures until ctx ends.
 func (s *standby) run(ctx context.Context, rebalance func()) {
 	topic := s.group.topic
-	if s.MinActive == 0 || topic.Conn.Config.ConsumerProtocol {
+	if topic.Conn.Config.ConsumerProtocol {
 		return
 	}
 	defer s.wanted.Store(0)

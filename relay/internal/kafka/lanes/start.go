@@ -15,7 +15,7 @@ import (
 // ErrUnchecked means that Run has yet to finish the checks that precede joining.
 var ErrUnchecked = errors.New("checking the control topic and the outbox's binding")
 
-// Checked returns nil once Run has found nothing that keeps this relay out of the group. Run may still wait for a member to leave.
+// Checked returns nil once Run has found nothing that keeps this relay out of the group.
 func (g *Group) Checked(ctx context.Context) error {
 	switch {
 	case g.Joined():
@@ -52,10 +52,11 @@ func (g *Group) prepare(ctx context.Context) error {
 	for pause := control.MinBackoff; ; pause = min(2*pause, control.MaxBackoff) {
 		err := g.check(ctx, g.topic.Prepare)
 		if err == nil {
-			err = g.guard.Admit(ctx, func() {
-				g.checked.Store(true)
-				g.access.noCoordinator.Store(nil)
-			})
+			err = g.guard.Admit(ctx)
+		}
+		if err == nil {
+			g.checked.Store(true)
+			g.access.noCoordinator.Store(nil)
 		}
 		switch err = g.topic.ExplainForbidden(err); {
 		case g.waitsOut(err):

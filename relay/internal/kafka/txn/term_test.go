@@ -58,7 +58,7 @@ func initializeEveryID(t *testing.T, leader cdc.Term) {
 func asLeader(t *testing.T, seed string, o conn.Options, f func(cdc.Term)) {
 	topic := control.New(connect(t, seed, conn.Options{}),
 		control.Options{Outbox: kafkatest.GroupName(), Relay: "a", Table: "t", Lanes: 2, Flows: 1, SessionTimeout: 30 * time.Second})
-	g := lanes.New(topic, binding.New(topic, lineage.NewSite(topic.Table, lineage.Options{Outbox: topic.Outbox})), lanes.Options{DrainTimeout: time.Second})
+	g := lanes.New(topic, binding.New(topic, lineage.NewSite(topic.Table, lineage.Options{Outbox: topic.Outbox})), lanes.Options{DrainTimeout: time.Second, Standbys: lanes.Standbys{MinActive: int(topic.Lanes)}})
 	t.Cleanup(g.Close)
 	kafkatest.Join(t, g.Run, kafkatest.NewKeeper(t, kafkatest.NewOwners(), "a"))
 	tenure, err := g.Ownership.AwaitTenure(kafkatest.Context(t), progress.FirstLane, func() {})

@@ -18,7 +18,7 @@ const (
 
 var loopback = []string{"localhost", "127.0.0.1", "::1"}
 
-// Addresses are the hosts and ports of database.url. The zero value is that of a program which assembles a relay itself.
+// Addresses are the hosts and ports of database.url.
 type Addresses struct {
 	names    []string
 	recorded string   // These digests go into the binding.

@@ -8,10 +8,7 @@
 package lineage
 
 import (
-	"cmp"
 	"context"
-	"strings"
-	"sync"
 
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
@@ -45,9 +42,7 @@ type Decision struct {
 	// leaving the group or by following a restart, so the caller asks again until a dead one would have expired.
 	Refusal     error
 	Provisional bool
-	// StandbyFor names a running relay that may be on another server. The caller asks again until that one has left.
-	StandbyFor string
-	Search     Search
+	Search      Search
 }
 
 // Decide changes nothing. The site must have been refreshed.
@@ -70,9 +65,9 @@ func Decide(ctx context.Context, s *Site, st Stored, intent Intent) (d Decision,
 		return d, nil
 	}
 	if d.Relation != Another {
-		err = s.judgeMembers(ctx, st.Lanes, &d)
+		s.judgeMembers(st.Lanes, &d)
 	}
-	if err == nil && d.Refusal == nil && !st.Running {
+	if d.Refusal == nil && !st.Running {
 		d.Search, err = s.chooseSearch(ctx, st, d, intent)
 	}
 	return d, err
@@ -113,8 +108,7 @@ func (s *Site) relate(ctx context.Context, b Binding) (Relation, error) {
 	if differs, err := s.contradicts(ctx, b); differs || err != nil {
 		return Another, err
 	}
-	// Releases before 0.4.0, and programs that assemble a relay themselves, record no address.
-	unrecorded := was.Addresses == "" || s.Addresses.recorded == ""
+	unrecorded := was.Addresses == "" // Releases before 0.4.0 record none.
 	known := s.Addresses.In(was.Addresses) || unrecorded && unchanged
 	if from := was.Handover.From; from != "" && (!unchanged || from == own.Origin.Process()) {
 		known = false // The relays' address still leads to the server that an operator has replaced.
@@ -152,38 +146,20 @@ func (s *Site) relateBySample(ctx context.Context, b Binding) (Relation, error) 
 	return Copy, nil
 }
 
-// judgeMembers overrides a decision if a running relay works on another server, or may do so.
-func (s *Site) judgeMembers(ctx context.Context, lanes []Lane, d *Decision) error {
-	shared := sync.OnceValues(func() (bool, error) { return s.Shared(ctx) })
+// judgeMembers overrides a decision if a running relay works on another server, or does not say on which.
+func (s *Site) judgeMembers(lanes []Lane, d *Decision) {
 	for _, l := range lanes {
-		switch {
-		case !l.Live, s.HasUsed(l.Origin):
-		case s.IsRival(l.Binding):
+		if l.Live && (l.Origin == nil || s.IsRival(l.Binding)) {
 			d.Refusal, d.Provisional = s.RefuseRival(l.Binding), true
-			return nil
-		case s.mayShareFile(l.Binding):
-			d.StandbyFor = l.Relay
-		case l.Origin == nil:
-			// An earlier release records no server, but holds a lock on it unless it goes through a pooler.
-			if here, err := shared(); err != nil {
-				return err
-			} else if !here {
-				d.StandbyFor = cmp.Or(l.Relay, "unnamed")
-			}
+			return
 		}
 	}
-	return nil
 }
 
 // IsRival reports whether a binding was written from another writable server. After a failover, its relay soon dies, follows,
 // or reports that server as down. If it does none of these, both servers are in use, and one is a copy.
 func (s *Site) IsRival(b Binding) bool {
-	return b.Origin != nil && !b.Origin.Down && !s.HasUsed(b.Origin) && !s.mayShareFile(b)
-}
-
-// mayShareFile covers 0.4.0, which knows a SQLite file only by a host name, although each container has its own.
-func (s *Site) mayShareFile(b Binding) bool {
-	return strings.HasPrefix(b.Table, "SQLite ") && b.Origin != nil && b.Origin.Instance == "" && s.Binding().origin().Instance != ""
+	return b.Origin != nil && !b.Origin.Down && !s.HasUsed(b.Origin)
 }
 
 // CheckLane refuses a lane that another outbox has committed to since Decide. Whether a table of the same name is on the same

@@ -99,28 +99,25 @@ func TestDecide_JudgesRunningRelaysByTheirServers(t *testing.T) {
 	for name, c := range map[string]struct {
 		table  string
 		theirs *position.Origin
-		locks  bool
 		want   string
 	}{
-		"same cluster":            {shop, &position.Origin{Server: "mine", Instance: "mine"}, false, "starts"},
-		"same cluster in 0.4.0":   {shop, &position.Origin{Server: "mine"}, false, "starts"},
-		"cluster of another name": {shop, &position.Origin{Server: "mine", Instance: "other"}, false, "stops"},
-		"other server":            {shop, &position.Origin{Server: "other"}, false, "stops"},
-		"other server is down":    {shop, &position.Origin{Server: "other", Down: true}, false, "starts"},
-		"no server, but a lock":   {shop, nil, true, "starts"},
-		"no server":               {shop, nil, false, "stands by"},
-		"same file":               {file, &position.Origin{Server: "other", Instance: "mine"}, true, "starts"},
-		"other file":              {file, &position.Origin{Server: "other", Instance: "other"}, true, "stops"},
-		"file in 0.4.0":           {file, &position.Origin{Server: "other"}, true, "stands by"},
+		"same cluster":            {shop, &position.Origin{Server: "mine", Instance: "mine"}, "starts"},
+		"same cluster in 0.4.0":   {shop, &position.Origin{Server: "mine"}, "starts"},
+		"cluster of another name": {shop, &position.Origin{Server: "mine", Instance: "other"}, "stops"},
+		"other server":            {shop, &position.Origin{Server: "other"}, "stops"},
+		"other server is down":    {shop, &position.Origin{Server: "other", Down: true}, "starts"},
+		"no server":               {shop, nil, "stops"},
+		"same file":               {file, &position.Origin{Server: "other", Instance: "mine"}, "starts"},
+		"other file":              {file, &position.Origin{Server: "other", Instance: "other"}, "stops"},
+		"file in 0.4.0":           {file, &position.Origin{Server: "other"}, "stops"},
 	} {
-		w, db := newWorld(t), &database{identity: c.table, origin: position.Origin{Server: "mine", Instance: "mine"}, locks: c.locks}
+		w, db := newWorld(t), &database{identity: c.table, origin: position.Origin{Server: "mine", Instance: "mine"}}
 		w.store(Binding{Relay: "a", Table: c.table, Origin: c.theirs})
 		d := w.decide(db, "db:1")
-		require.True(t, d.Refusal == nil && d.StandbyFor == "", "%s: the relay has left", name)
+		require.NoError(t, d.Refusal, "%s: the relay has left", name)
 		w.Lanes[0].Live, w.Running = true, true
 		d = w.decide(db, "db:1")
 		require.Equal(t, c.want == "stops", d.Refusal != nil && d.Provisional, name)
-		require.Equal(t, c.want == "stands by", d.StandbyFor == "a", name)
 	}
 }
 

@@ -43,6 +43,9 @@ func (s *Site) refuse(d Decision) error {
 
 // RefuseRival explains that a running relay has the outbox on another server.
 func (s *Site) RefuseRival(b Binding) error {
+	if b.Origin == nil {
+		return s.conflict(fmt.Sprintf("is in use by relay %s, whose release does not record its database server", b.Relay), "stop that relay first")
+	}
 	return s.refuseMove(fmt.Sprintf("belongs to %s on another server, where relay %s is running", b.Table, b.Relay))
 }
 

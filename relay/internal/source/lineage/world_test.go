@@ -25,10 +25,10 @@ var written = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // database is a Table in memory.
 type database struct {
-	identity       string
-	origin         position.Origin
-	rows           map[string]event.EventRow
-	differs, locks bool
+	identity string
+	origin   position.Origin
+	rows     map[string]event.EventRow
+	differs  bool
 }
 
 func newDatabase() *database {
@@ -57,7 +57,6 @@ func (d *database) publish(site *Site, id string, age time.Duration) {
 
 func (d *database) Origin(context.Context) (position.Origin, error)            { return d.origin, nil }
 func (d *database) Contradicts(context.Context, position.Origin) (bool, error) { return d.differs, nil }
-func (d *database) Shared(context.Context) (bool, error)                       { return d.locks, nil }
 func (d *database) Identity(context.Context) (string, error)                   { return d.identity, nil }
 func (d *database) Waiting(context.Context) (rows []event.EventRow, _ error) {
 	return slices.DeleteFunc(slices.Collect(maps.Values(d.rows)), func(r event.EventRow) bool { return r.State == event.StateSent }), nil

@@ -58,17 +58,3 @@ func (o originServer) Contradicts(ctx context.Context, other position.Origin) (b
 	}
 	return err == nil && event.HashEvent(eventID.String) != other.Event, err
 }
-
-func (o originServer) Shared(ctx context.Context) (bool, error) {
-	if _, _, cluster, err := backend.MySQLServer(ctx, o.s.db); err != nil || cluster {
-		return cluster, err // named locks are local to a node
-	}
-	conn, err := o.s.db.Conn(ctx)
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = conn.Close() }()
-	lock := o.s.tableLock()
-	users, _, err := lock.users(ctx, conn)
-	return len(users) > 1, err
-}

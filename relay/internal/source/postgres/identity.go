@@ -66,17 +66,3 @@ func (o originServer) Origin(ctx context.Context) (origin position.Origin, err e
 
 // Contradicts is never true, because the system identifier tells unrelated servers apart. Package lineage covers its absence.
 func (originServer) Contradicts(context.Context, position.Origin) (bool, error) { return false, nil }
-
-func (o originServer) Shared(ctx context.Context) (bool, error) {
-	if o.s.lockless { // Relays hold no lock through a pooler.
-		return true, nil
-	}
-	lock, others := o.s.tableLock(), 0
-	err := o.s.query(ctx, `SELECT count(DISTINCT pid) FROM pg_locks
-		WHERE locktype = 'advisory' AND objsubid = 2 AND granted AND database = $1 AND classid = $2 AND objid <> 0`,
-		[]any{lock.database, lock.table}, &others)
-	if o.s.owner.Held() {
-		others--
-	}
-	return others > 0, err
-}

@@ -35,6 +35,3 @@ func (o originServer) Origin(ctx context.Context) (position.Origin, error) {
 }
 
 func (originServer) Contradicts(context.Context, position.Origin) (bool, error) { return false, nil }
-
-// Shared is always true, because the lock does not show who else holds it.
-func (originServer) Shared(context.Context) (bool, error) { return true, nil }

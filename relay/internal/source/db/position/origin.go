@@ -26,7 +26,7 @@ type Origin struct {
 	// LastAt orders the Last of different relays, which row ids cannot. It is about the time in Unix milliseconds.
 	LastAt int64 `json:"last_at,omitempty"`
 	// Instance replaces Server where that says too little or too much: for a Galera cluster, and for a SQLite file.
-	// Server keeps its value, because relays of 0.4.0 compare it.
+	// Server keeps its value, because the bindings of 0.4.0 have only that.
 	Instance string   `json:"instance,omitempty"`
 	Handover Handover `json:"handover,omitzero"`
 }
@@ -65,8 +65,6 @@ type Server interface {
 	Origin(ctx context.Context) (Origin, error)
 	// Contradicts reports whether the table holds a different event in the row that other names.
 	Contradicts(ctx context.Context, other Origin) (bool, error)
-	// Shared reports whether another relay may be working on this server's table.
-	Shared(ctx context.Context) (bool, error)
 }
 
 // Digest is the form in which Origin holds names, which are of no concern to other users of the Kafka cluster.
