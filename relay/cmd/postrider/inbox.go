@@ -18,7 +18,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
-	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 func inboxCommand(c *cli) *cobra.Command {
@@ -89,10 +88,6 @@ func (p *inboxPrune) check() error {
 func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 	if err := p.check(); err != nil {
 		return err
-	}
-	// Older releases reject --allow-cascade, but ignore this variable.
-	for table := range strings.SplitSeq(envref.Lookup(c.environ, "POSTRIDER_ALLOW_CASCADE"), ",") {
-		p.options.AllowCascade = p.options.AllowCascade || strings.TrimSpace(table) == "inbox"
 	}
 	if err := p.compare(ctx, c); err != nil {
 		return err

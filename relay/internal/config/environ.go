@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/text/reload"
-	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 const environPrefix = "POSTRIDER_"
@@ -73,12 +72,8 @@ func (e *environment) sort(name string, known map[string]key) {
 	prop, isProp := strings.CutPrefix(name, environPrefix+"KAFKA_")
 	base, isFile := strings.CutSuffix(name, "_FILE")
 	switch {
-	case isKey && len(k.path) == 1 && !k.single() && !reservesVariables(k) && !yamlCollection.MatchString(e.values[name]):
-		e.unknown(name, known)
 	case isKey:
 		e.assign(name, k)
-	case name == allowCascade:
-		e.allowCascade(known[environPrefix+"OUTBOX_CASCADE"])
 	case foreign(name, e.values[name]):
 	case isFile && known[base].secret():
 		e.fromFile(name, base, known[base])
@@ -86,26 +81,10 @@ func (e *environment) sort(name string, known map[string]key) {
 		e.fromFile(name, base, property(propertyName(strings.TrimSuffix(prop, "_FILE"))))
 	case isProp:
 		e.assign(name, property(propertyName(prop)))
-	case isFile && known[base].path != nil && reservesVariables(known[base]):
+	case isFile && known[base].path != nil:
 		e.bad(name, known[base].String(), "only secrets are read from files", "set "+base)
 	default:
 		e.unknown(name, known)
-	}
-}
-
-// allowCascade lists the tables whose deletes may cascade. Releases without outbox.cascade reject that key but ignore
-// this variable, so it can stay set through a rolling upgrade or a rollback.
-const allowCascade = environPrefix + "ALLOW_CASCADE"
-
-func (e *environment) allowCascade(k key) {
-	for table := range strings.SplitSeq(e.values[allowCascade], ",") {
-		switch strings.TrimSpace(table) {
-		case "outbox":
-			e.assignments = append(e.assignments, assignment{key: k, value: "allow", origin: e.origin(allowCascade)})
-		case "inbox": // The inbox commands have no configuration keys.
-		default:
-			e.notices = append(e.notices, allowCascade+": ignored a value that is neither outbox nor inbox")
-		}
 	}
 }
 
@@ -180,55 +159,24 @@ func foreign(name, value string) bool {
 		(strings.HasSuffix(name, "_PORT") && serviceValue.MatchString(value))
 }
 
-// unknown reports a variable that looks like a key. Any other is noticed and left alone: it may belong to something else.
+// unknown reports a variable that looks like a setting. Any other gets a notice, since it may belong to another program.
 func (e *environment) unknown(name string, known map[string]key) {
-	names := slices.Sorted(maps.Keys(known))
-	names = slices.DeleteFunc(names, func(n string) bool { return known[n].String() == "http.auth" }) // close to HTTP_PORT
-	meant := slices.ContainsFunc(allKeys, func(k key) bool { return reservesVariables(k) && resembles(name, k) })
-	switch near := Nearest(name, names); {
-	case !meant && !strings.Contains(e.values[name], "event_type"): // field rules must not be lost, whatever their name
-		notice := name + ": not a setting, ignored"
-		if near != "" && near != name && !reservesVariables(known[near]) {
-			notice += "; did you mean " + near + "?"
+	rest := strings.TrimPrefix(name, environPrefix)
+	first, _, _ := strings.Cut(rest, "_")
+	var names []string
+	meant := Nearest(first, []string{"KAFKA"}) != "" || // Its properties are not among the keys.
+		strings.Contains(e.values[name], "event_type") // Field rules must not be lost, whatever their name.
+	for _, variable := range slices.Sorted(maps.Keys(known)) {
+		if meant = meant || strings.HasPrefix(name, variable+"_"); known[variable].String() != "http.auth" { // close to HTTP_PORT
+			names = append(names, strings.TrimPrefix(variable, environPrefix))
 		}
-		e.notices = append(e.notices, notice)
+	}
+	switch near := Nearest(rest, names); {
 	case near != "":
-		e.bad(name, "", "unknown variable", "did you mean "+near+"?")
-	default:
+		e.bad(name, "", "unknown variable", "did you mean "+environPrefix+near+"?")
+	case meant:
 		e.bad(name, "", "unknown variable", "`postrider config init --annotated` lists the keys; variable names are "+environPrefix+" plus the key in upper case with underscores")
-	}
-}
-
-// reservesVariables reports whether a variable that resembles k is an error. The list must not grow, because a new
-// section would then stop deployments whose variables were ignored before.
-func reservesVariables(k key) bool {
-	return slices.Contains([]string{"database", "kafka", "kafka_properties_file", "outbox", "outboxes", "routes", "topic",
-		"record", "catalog", "protect", "relay", "retention", "http", "log", "tracing"}, k.path[0])
-}
-
-// yamlCollection tells the value of a whole section from another tool's name or URL.
-var yamlCollection = regexp.MustCompile(`^\s*[{\[-]|:\s`)
-
-// resembles reports whether a variable may be a misspelling of k. For most sections the first word decides. Those
-// added after the first release must not claim names that deployments already use, such as PROJECT_ID or
-// CATALOG_URL, so the rest of the name must resemble a key too.
-func resembles(name string, k key) bool {
-	first, rest, _ := strings.Cut(strings.TrimPrefix(name, environPrefix), "_")
-	section, setting, _ := strings.Cut(strings.TrimPrefix(k.variable(), environPrefix), "_")
-	near := func(a, b string) bool { return Nearest(a, []string{b}) != "" }
-	edits := spelling.Distance(name, k.variable())
-	if setting != "" && edits <= 1 {
-		return true
-	}
-	switch section {
-	case "RETENTION", "TRACING":
-		if first == section { // reserved from the start
-			return true
-		}
-	case "CATALOG", "PROTECT":
 	default:
-		return near(first, section) || setting != "" && edits <= 2
+		e.notices = append(e.notices, name+": not a setting, ignored")
 	}
-	return setting != "" && rest != "" && (near(first, section) || strings.HasPrefix(first, section)) &&
-		(near(rest, setting) || strings.HasPrefix(rest, setting) || first == section && strings.Contains(setting, rest))
 }

@@ -10,34 +10,28 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 )
 
-func TestNewSectionsReserveNoVariables(t *testing.T) {
+func TestAVariableInAnySectionMustBeASetting(t *testing.T) {
 	t.Parallel()
-	for name := range strings.FieldsSeq("SCHEMA SCHEMAS SCHEME SCHEMA_NAME SCHEMA_FILE SCHEMA_REGISTRY SCHEMA_REGISTRY_HOST " +
-		"SCHEMA_REGISTRY_USERNAME SCHEMA_REGISTRY_FILE DISCORD_KEY") {
-		l, problems := load(t, "", config.Options{Environ: []string{"POSTRIDER_" + name + "=http://public"}})
-		if assert.Empty(t, problems) && assert.Len(t, l.Notices, 1) {
-			assert.Contains(t, l.Notices[0], "POSTRIDER_"+name+": not a setting, ignored")
-		}
+	for name := range strings.FieldsSeq("SCHEMA_REGISTRY SCHEMA_REGISTRY_HOST SCHEMA_REGISTRY_USERNAME SCHEMA_REGISTRY_FILE CATALOG_URL CONSUMERS_TOPICS " +
+		"ROUTE TOPICS KAFAK_SASL_MECHANISM") {
+		_, problems := load(t, "", config.Options{Environ: []string{"POSTRIDER_" + name + "=http://public"}})
+		assert.Contains(t, problems, "POSTRIDER_"+name+": ")
 	}
-	l, problems := load(t, "", config.Options{Environ: []string{
-		"POSTRIDER_SCHEMA_REGISTRY={url: 'https://registry'}", "POSTRIDER_SCHEMA_REGISTRY_USR=relay",
-	}})
+	l, problems := load(t, "", config.Options{Environ: []string{"POSTRIDER_SCHEMA_REGISTRY={url: 'https://registry'}"}})
 	require.Empty(t, problems)
 	require.Equal(t, "https://registry", l.SchemaRegistry.URL)
-	require.Contains(t, l.Notices[0], "did you mean POSTRIDER_SCHEMA_REGISTRY_USER?")
+	_, problems = load(t, "", config.Options{Environ: []string{"POSTRIDER_SCHEMA_REGISTRY_USR=relay"}})
+	require.Contains(t, problems, "did you mean POSTRIDER_SCHEMA_REGISTRY_USER?")
 }
 
-func TestAllowCascadeVariableCoversOnlyWhatItNames(t *testing.T) {
+func TestOnlyTheSettingAllowsACascade(t *testing.T) {
 	t.Parallel()
-	for environ, want := range map[string]bool{
-		"POSTRIDER_ALLOW_CASCADE=outbox":                                 true,
-		"POSTRIDER_ALLOW_CASCADE=inbox,outbox":                           true,
-		"POSTRIDER_ALLOW_CASCADE=inbox":                                  false,
-		"POSTRIDER_ALLOW_CASCADE=false":                                  false,
-		"POSTRIDER_ALLOW_CASCADE=outbox POSTRIDER_OUTBOX_CASCADE=refuse": false,
-	} {
-		l, problems := load(t, "", config.Options{Environ: strings.Fields(environ)})
-		require.Empty(t, problems)
-		assert.Equal(t, want, l.Table().AllowCascade, environ)
+	for variable, want := range map[string]bool{"OUTBOX_CASCADE=allow": true, "OUTBOX_CASCADE=refuse": false, "ALLOW_CASCADE=outbox": false} {
+		l, problems := load(t, "", config.Options{Environ: []string{"POSTRIDER_" + variable}})
+		if len(problems) == 0 {
+			assert.Equal(t, want, l.Table().AllowCascade, variable)
+		} else {
+			assert.False(t, want, problems)
+		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"slices"
-	"strings"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
@@ -24,8 +23,7 @@ type SchemaPlan struct {
 	logOnly       *config.Config      // nil if no parked tables are needed
 	ParkedOnly    bool                // the outbox table is the application's
 	companion     *event.StoreOptions // of a polled table that may need one
-	companionOnly bool                // the configuration rules out the standard tables
-	mayBeBasic    bool                // the live table has the last word on companionOnly
+	companionOnly bool                // that table is the application's
 }
 
 // PlanSchema leaves the Layout to the caller, who sets it if Standard is true.
@@ -40,44 +38,13 @@ func PlanSchema(cfg *config.Config, d outbox.Dialect, partitioned bool, only []s
 		p.logOnly, p.ParkedOnly = cfg, !table.Own
 	case !table.Own || mapping.Extended(table):
 		p.companion = &event.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: "schema", Table: table, Claim: event.ClaimLanes, Lanes: 1}
-		if table.Own { // it needs the companion as well as the standard tables
-			break
-		}
-		p.mayBeBasic = basicPreset(cfg.Outbox.Preset) && table.EventIDPrefix == ""
-		p.companionOnly = !p.mayBeBasic || mapping.Extended(table)
+		p.companionOnly = !table.Own
 	}
 	return p, nil
 }
 
 // Standard reports whether the plan includes Postrider's standard tables.
 func (p SchemaPlan) Standard() bool { return !p.ParkedOnly && !p.companionOnly }
-
-// basicPreset reports whether the first release had a preset. Scripts rely on the schema commands to give a mapping
-// the standard tables if it uses only what that release offered.
-func basicPreset(preset string) bool {
-	return preset == config.DefaultPreset || strings.HasPrefix(preset, "article-")
-}
-
-// inspect completes the plan with what only the live table shows.
-func (p SchemaPlan) inspect(ctx context.Context, db *sql.DB, d outbox.Dialect) (SchemaPlan, error) {
-	if !p.mayBeBasic {
-		return p, nil
-	}
-	basic, err := table.IsBasic(ctx, drivers.Connect, *p.companion)
-	if err == nil {
-		p.companionOnly = !basic || p.takesStandardName(ctx, db, d)
-	}
-	return p, ignoreSetup(err)
-}
-
-// takesStandardName reports whether the mapped table has the name of the standard one without being it, as the PostgreSQL article's
-// table does. The standard tables cannot be created then.
-func (p SchemaPlan) takesStandardName(ctx context.Context, db *sql.DB, d outbox.Dialect) bool {
-	parts, _ := outbox.SplitTable(p.companion.Table.Name) // The configuration check reports an error.
-	state, err := p.Layout.Status(ctx, db, d, schema.Outbox)
-	isItsColumn := func(missing string) bool { return strings.Contains("."+missing, "."+parts[len(parts)-1]+".") }
-	return err == nil && state.Installed == 0 && slices.ContainsFunc(state.Missing, isItsColumn)
-}
 
 // ignoreSetup drops the error of a table that is missing, unreadable or unlike its mapping, since the standard tables
 // do not depend on it.
@@ -99,7 +66,7 @@ func (p SchemaPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error)
 	text, err := p.Layout.Print(d, only...)
 	if p.logOnly != nil {
 		text += "\n" + parked.Print(d, p.logOnly.Outbox.Table)
-	} else if p.companion != nil && p.companion.Table.Own {
+	} else if p.companion != nil {
 		text += "\n" + p.printCompanion(d)
 	}
 	return text, err
@@ -111,9 +78,6 @@ func (p SchemaPlan) printCompanion(d outbox.Dialect) string {
 
 // Apply creates what is missing, and returns its names.
 func (p SchemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (applied []string, err error) {
-	if p, err = p.inspect(ctx, db, d); err != nil {
-		return nil, err
-	}
 	if p.companionOnly {
 		return table.CreateCompanion(ctx, drivers.Connect, *p.companion)
 	}
@@ -124,7 +88,7 @@ func (p SchemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, onl
 	}
 	if p.companion != nil {
 		created, err := table.CreateCompanion(ctx, drivers.Connect, *p.companion)
-		if setup := event.AsSetup(err); setup != nil && p.companion.Table.Own && table.AboutCompanion(setup) {
+		if setup := event.AsSetup(err); setup != nil && table.AboutCompanion(setup) {
 			return applied, err
 		}
 		return append(applied, created...), ignoreSetup(err)
@@ -135,9 +99,6 @@ func (p SchemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, onl
 
 // Status reports what is missing.
 func (p SchemaPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (state schema.State, err error) {
-	if p, err = p.inspect(ctx, db, d); err != nil {
-		return state, err
-	}
 	if p.companionOnly {
 		missing, err := table.MissingCompanion(ctx, drivers.Connect, *p.companion)
 		return schema.State{Missing: append([]string{}, missing...)}, err
@@ -147,7 +108,7 @@ func (p SchemaPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, on
 			return state, err
 		}
 	}
-	if p.companion != nil && p.companion.Table.Own {
+	if p.companion != nil {
 		missing, err := table.MissingCompanion(ctx, drivers.Connect, *p.companion)
 		state.Missing = append(state.Missing, missing...)
 		return state, ignoreSetup(err)

@@ -113,7 +113,7 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 // adviseCompanion completes the advice for a table that cannot be inspected, if its mapping alone calls for a companion.
 func adviseCompanion(err error, o event.StoreOptions) {
 	c := &o.Table.Columns
-	wanted := c.Status == "" || c.RetryCount == "" || c.NextRetryAt == "" || mapping.Extended(o.Table) && !mapping.Listed(o.Table)
+	wanted := c.Status == "" || c.RetryCount == "" || c.NextRetryAt == "" || mapping.Extended(o.Table)
 	if hidden, ok := errors.AsType[*db.HiddenError](err); ok && wanted && !o.ReadOnly {
 		event.AsSetup(err).Fix += "\nunless the companion table exists, " + createCompanion +
 			hidden.Grant(companionPrivileges, CompanionName(hidden.Engine, o.Table.Name))

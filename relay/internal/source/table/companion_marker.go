@@ -6,7 +6,6 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
-	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
 // The marker is the row that tells a companion from a recreated one. Earlier releases keep it and never show it: they
@@ -24,7 +23,7 @@ type Companion struct{ s *Store }
 // because theirs is missing, so those count as using one.
 func (s *Store) Companion() *Companion {
 	c := &Companion{s}
-	if c.InUse() || !s.options.Table.Own && (s.companionOptional() || mapping.Listed(s.options.Table)) {
+	if c.InUse() || !s.options.Table.Own && s.companionOptional() {
 		return c
 	}
 	return nil

@@ -3,13 +3,10 @@ package table
 import (
 	"context"
 	"fmt"
-	"slices"
 
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
-	"github.com/postrider/postrider/relay/internal/source/table/state"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
 
@@ -21,21 +18,8 @@ func (s *Store) needsMapping(ctx context.Context) (bool, error) {
 		return true, nil
 	case s.companionOptional() && s.hasCompanion:
 		return s.usesCompanion(ctx)
-	case !mapping.Listed(s.options.Table):
-		return s.onlyCompanionKnows(ctx)
 	}
-	seen, err := s.statusReadings(ctx)
-	if err != nil || seen.list && !seen.text {
-		return true, err
-	}
-	if s.textOnly(seen) || s.options.Claim == event.ClaimRows {
-		return false, nil
-	}
-	// Serve both readings, unless that might cost a partial index for a value that no row has.
-	if seen.text || !slices.ContainsFunc(s.Indexes, func(x db.Index) bool { return x.Partial }) {
-		s.m.Pending = append(s.m.Pending, mapping.Value{Text: s.states.New})
-	}
-	return s.usesCompanion(ctx)
+	return s.onlyCompanionKnows(ctx)
 }
 
 // onlyCompanionKnows reports whether the companion holds a discard or a redirect that the table has no column for.
@@ -62,6 +46,8 @@ func (s *Store) whyNotPlain() string {
 		return "has a status column, but no column for the next retry time or the retry count"
 	case s.m.Extended:
 		return "is mapped with an order, a row filter, computed fields, extra columns or a content type"
+	case mapping.Listed(s.options.Table):
+		return "has several pending statuses, or NULL as one"
 	case s.sql.Traits().Untyped && s.RowIDs: // Its driver goes by rowid, and reads any time format.
 		return ""
 	case s.sql.Traits().Untyped:
@@ -110,50 +96,4 @@ func (s *Store) usesCompanion(ctx context.Context) (bool, error) {
 		return !unused, err
 	}
 	return used, err
-}
-
-// readings says what the table shows about a states.new such as "new, unsent" or "NULL": that it is meant as that
-// text, or as a list of values, or both, or neither.
-type readings struct {
-	text, list bool
-	cannotList bool // the column rejects a value of the list
-}
-
-// textOnly reports whether the list can be ruled out. A companion shows that relays may have used it.
-func (s *Store) textOnly(seen readings) bool {
-	return seen.cannotList || seen.text && !seen.list && !s.hasCompanion
-}
-
-func (s *Store) mayBeListed(ctx context.Context) (bool, error) {
-	if !mapping.Listed(s.options.Table) || s.beyondBasic() {
-		return mapping.Listed(s.options.Table), nil
-	}
-	seen, err := s.statusReadings(ctx)
-	return !s.textOnly(seen), err
-}
-
-func (s *Store) statusReadings(ctx context.Context) (readings, error) {
-	c, text := &s.m.Columns, []mapping.Value{{Text: s.states.New}}
-	if k := s.kind(c.Status); k == db.KindInteger || k == db.KindFlag || s.checkValue(ctx, "", c.Status, text) != nil {
-		return readings{list: true}, nil
-	}
-	isNull := len(s.m.Pending) == 1
-	if isNull && !s.column(c.Status).Nullable || event.AsSetup(s.checkValue(ctx, "", c.Status, s.m.Pending)) != nil {
-		return readings{text: true, cannotList: true}, nil
-	}
-	// Only the plain layout, which reads the text, records a discard in the table.
-	isText := s.oneOf(c.Status, text)
-	if c.LastError != "" && !s.hasCompanion {
-		isText += " OR " + state.DiscardNote(s.col(c.LastError))
-	}
-	var seen readings
-	err := s.db.Read(ctx, fmt.Sprintf("SELECT max(as_text), max(as_list) FROM (SELECT CASE WHEN %s THEN 1 END AS as_text, CASE WHEN %s THEN 1 END AS as_list FROM %s t ORDER BY %s DESC LIMIT %d) newest",
-		isText, s.oneOf(c.Status, s.m.Pending), s.Table, s.col(s.order[len(s.order)-1]), sampleRows), func(values [][]byte) error {
-		seen = readings{text: values[0] != nil, list: values[1] != nil}
-		return nil
-	})
-	if s.db.Denied(err) { // the checks name the privilege
-		return readings{list: true}, nil
-	}
-	return seen, err
 }

@@ -101,9 +101,6 @@ func (s *Store) checkPlainMode(ctx context.Context) error {
 	case s.m.Columns.Status == "":
 		s.diagnoses.Note("table " + s.Table + " has no status column: failed and dead events are remembered only while the relay runs, " +
 			"until you run postrider schema apply and grant the relay access to the companion table")
-	case mapping.Listed(s.options.Table):
-		s.diagnoses.Note(fmt.Sprintf("outbox.states.new is read as the text %q; to read it as a list or as SQL NULL, "+
-			"run postrider schema apply and grant the relay access to the companion table", s.states.New))
 	}
 	return nil
 }

@@ -11,35 +11,17 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
-// IsBasic reports whether the live table has plain columns, one value for each state, and a single integer that
-// identifies its rows. SQLite's rowid counts as one.
-func IsBasic(ctx context.Context, connect Connect, o event.StoreOptions) (bool, error) {
-	s, err := newStore(ctx, connect, o)
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = s.Close() }()
-	if err := s.resolve(ctx); err != nil {
-		return false, err
-	}
-	if err := s.findCompanion(ctx); err != nil {
-		return false, err
-	}
-	listed, err := s.mayBeListed(ctx)
-	return !s.m.Extended && !listed && (s.integerID() || s.RowIDs), err
-}
-
 // MissingCompanion returns the name of the companion table if relays need it and it does not exist.
 func MissingCompanion(ctx context.Context, connect Connect, o event.StoreOptions) ([]string, error) {
-	return missingCompanion(ctx, connect, o, func(s *Store) (bool, error) { return s.wantsCompanion(ctx) })
+	return missingCompanion(ctx, connect, o, func(s *Store) (bool, error) { return s.wantsCompanion(), nil })
 }
 
 // CreateCompanion creates the companion table if relays would use it, and returns its name if it was missing.
 // It may run concurrently.
 func CreateCompanion(ctx context.Context, connect Connect, o event.StoreOptions) ([]string, error) {
 	return missingCompanion(ctx, connect, o, func(s *Store) (bool, error) {
-		if wanted, err := s.wantsCompanion(ctx); err != nil || !wanted && !s.companionOptional() {
-			return false, err
+		if !s.wantsCompanion() && !s.companionOptional() {
+			return false, nil
 		}
 		_, failure := s.db.Write(ctx, CompanionDDL(s.Engine, s.Table))
 		if err := s.findCompanion(ctx); err != nil || s.hasCompanion {
@@ -73,9 +55,6 @@ func missingCompanion(ctx context.Context, connect Connect, o event.StoreOptions
 	return []string{strings.Join(companionParts(o.Table.Name), ".")}, nil
 }
 
-func (s *Store) wantsCompanion(ctx context.Context) (bool, error) {
-	if s.options.Table.Own && mapping.Extended(s.options.Table) || s.beyondBasic() {
-		return true, nil
-	}
-	return s.mayBeListed(ctx)
+func (s *Store) wantsCompanion() bool {
+	return s.options.Table.Own && mapping.Extended(s.options.Table) || s.beyondBasic()
 }

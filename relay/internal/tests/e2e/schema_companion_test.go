@@ -34,3 +34,31 @@ func TestSchema_CoversTheCompanionThatASettingNeeds(t *testing.T) {
 		})
 	}
 }
+
+func TestSchema_GivesAMappedTableNoSecondOutbox(t *testing.T) {
+	onlyOn(t, []string{onMySQL}, func(t *testing.T, r *rig) {
+		r.articleTable()
+		require.NotContains(t, r.ok("schema", "print"), "CREATE TABLE IF NOT EXISTS outbox_events ")
+		r.ok("schema", "apply")
+		r.ok("schema", "status")
+		r.table = "information_schema.tables"
+		require.Zero(t, r.count("table_schema = DATABASE() AND table_name = 'outbox_events'"))
+		r.ok("schema", "apply", "--only", "inbox")
+		require.Equal(t, 1, r.count("table_schema = DATABASE() AND table_name = 'inbox_events'"))
+	})
+}
+
+func TestOwnTable_TheAdviceForAConvertedColumnWorks(t *testing.T) {
+	onlyOn(t, []string{onPostgres}, func(t *testing.T, r *rig) {
+		r.ownTable()
+		want := r.insert(2, 1)
+		r.exec("ALTER TABLE outbox_events ALTER headers TYPE bytea USING convert_to(headers::text, 'UTF8')")
+		_, advice, code := r.run("events", "list")
+		require.NotZero(t, code)
+		require.Contains(t, advice, "set outbox.order_by: id")
+		r.set("outbox.order_by", "id")
+		r.ok("events", "list")
+		r.drainLog()
+		require.Equal(t, want, r.published())
+	})
+}

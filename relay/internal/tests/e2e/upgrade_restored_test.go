@@ -44,7 +44,7 @@ func (r *rig) onDelete(statements string) {
 
 func TestSetup_ConsentToCascadeSurvivesARollback(t *testing.T) {
 	asInLastRelease(t, everyServer, onPostgres, func(t *testing.T, r *rig) {
-		r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox")
+		r.set("outbox.cascade", "allow")
 		r.ownTable()
 		r.insert(2, 1)
 		r.backdate("SENT", "id = 1")
@@ -65,10 +65,9 @@ func TestSetup_ConsentToCascadeFromTheInboxSurvivesARollback(t *testing.T) {
 		r.exec("ALTER TABLE payments ADD FOREIGN KEY (consumer_group, event_id) " +
 			"REFERENCES inbox_events (consumer_group, event_id) ON DELETE CASCADE")
 		prune := []string{"inbox", "prune", "--group=g", "--older-than=30d", "--topics", r.briefTopic()}
-		r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox")
+		r.set("outbox.cascade", "allow")
 		r.refusal(5, prune...)
-		r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox,inbox")
-		r.ok(prune...)
+		r.ok(append(prune, "--allow-cascade")...)
 		require.Zero(t, r.count("TRUE"))
 	})
 }

@@ -117,7 +117,7 @@ func extended(t event.Table, computed func(spec string) bool) bool {
 	return s.New == "" || s.Sent == "" || s.Failed == "" || s.Dead == "" || s.Failed == s.New && c.NextRetryAt == ""
 }
 
-// Listed reports whether states.new reads as several values or as SQL NULL. The table may hold that very text instead.
+// Listed reports whether states.new is several values or SQL NULL.
 func Listed(t event.Table) bool {
 	pending := Pending(t.States)
 	return t.Columns.Status != "" && (len(pending) > 1 || len(pending) == 1 && pending[0].Null)

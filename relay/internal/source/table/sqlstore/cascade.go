@@ -32,8 +32,7 @@ func RefuseCascade(ctx context.Context, query cascade.Query, d outbox.Dialect, t
 	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + table, Reason: "deleting its rows would also delete rows of " + found,
 		Fix: "to keep all rows, use neither retention nor relay.after_send: delete\n" +
 			"to keep the referencing rows, declare the foreign key ON DELETE SET NULL\n" +
-			"if those rows should be deleted with their events, set outbox.cascade: allow\n" +
-			"if an older release must read the same configuration, set POSTRIDER_ALLOW_CASCADE=outbox instead"}
+			"if those rows should be deleted with their events, set outbox.cascade: allow"}
 }
 
 // HiddenCascades returns a warning if the user lacks the privileges to see what CheckCascade looks for.
