@@ -56,8 +56,7 @@ func Parse(data []byte, kind Kind) (*keyset.Handle, error) {
 }
 
 func parse(data []byte) (*keyset.Handle, error) {
-	data = bytes.TrimPrefix(data, []byte("\ufeff"))
-	handle, err := insecurecleartextkeyset.Read(keyset.NewJSONReader(bytes.NewReader(data)))
+	handle, err := insecurecleartextkeyset.Read(keyset.NewJSONReader(smallfile.Text(bytes.NewReader(data))))
 	if err != nil { // not wrapped, because it could quote key material
 		return nil, errors.New("not a cleartext Tink JSON keyset with an enabled primary key; restore it, or, for a first key, run postrider keys create")
 	}

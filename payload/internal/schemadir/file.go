@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/postrider/postrider/internal/smallfile"
 )
 
 const (
@@ -28,7 +28,7 @@ func readFile(fsys fs.FS, name string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text); err != nil {
+	if text, err = io.ReadAll(smallfile.Text(bytes.NewReader(text))); err != nil {
 		return nil, err
 	}
 	line := func(offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }

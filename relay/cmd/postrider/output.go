@@ -11,8 +11,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/mattn/go-runewidth"
 	"golang.org/x/term"
-	"golang.org/x/text/width"
 )
 
 // outputFormat is what -o asks for among the forms a command has; the first is its default.
@@ -109,38 +109,14 @@ func (t *table) flush() error {
 	return err
 }
 
-// columns is how many columns of a terminal a text takes: Chinese, full-width forms and pictures take two a rune.
-func columns(s string) (n int) {
-	for _, r := range s {
-		n += columnsOf(r)
-	}
-	return n
-}
+// widths ignores the locale, so that output is the same everywhere.
+var widths = runewidth.Condition{StrictEmojiNeutral: true}
 
-func columnsOf(r rune) int {
-	switch width.LookupRune(r).Kind() {
-	case width.EastAsianWide, width.EastAsianFullwidth:
-		return 2
-	}
-	if unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf) { // they stand on the rune before, or nowhere
-		return 0
-	}
-	return 1
-}
+// columns is how many columns of a terminal a text takes.
+func columns(s string) int { return widths.StringWidth(s) }
 
 // cut shortens a text to so many columns.
-func cut(s string, most int) string {
-	if columns(s) <= most {
-		return s
-	}
-	room := most - 1
-	for i, r := range s {
-		if room -= columnsOf(r); room < 0 {
-			return s[:i] + "…"
-		}
-	}
-	return s
-}
+func cut(s string, most int) string { return widths.Truncate(s, most, "…") }
 
 // rewrites says whether a rune could change what a terminal shows beside it.
 func rewrites(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }

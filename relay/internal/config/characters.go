@@ -1,13 +1,10 @@
 package config
 
 import (
-	"bytes"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
-
-	"golang.org/x/text/encoding/unicode"
 )
 
 // lookalikes arrive with text copied from web pages or typed with an input method.
@@ -37,7 +34,7 @@ func explainLookalikes(problems Problems, text []byte) Problems {
 	}
 	var found Problems
 	explained := map[int]bool{}
-	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
+	for i, line := range strings.Split(string(text), "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		runes := []rune(line)
 		at := slices.IndexFunc(runes, func(r rune) bool { return lookalikes[r] != "" })
@@ -52,14 +49,4 @@ func explainLookalikes(problems Problems, text []byte) Problems {
 		}
 	}
 	return append(slices.DeleteFunc(problems, func(p Problem) bool { return explained[p.Where.Line] }), found...)
-}
-
-// fromUTF16 converts what Windows PowerShell writes for "postrider config init > file".
-func fromUTF16(text []byte) []byte {
-	if len(text) <= maxYAML && (bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff"))) {
-		if decoded, err := unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Bytes(text); err == nil {
-			return decoded
-		}
-	}
-	return text
 }

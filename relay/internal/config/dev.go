@@ -13,7 +13,7 @@ const DevMarker = "# Written by postrider dev."
 // environFor reads the variables that apply to a file. Most do not apply to that of postrider dev, because a shell that is
 // set up for production would otherwise join a real database to the development broker.
 func environFor(file []byte, root *node, environ []string) *environment {
-	if !bytes.HasPrefix(bytes.TrimPrefix(file, []byte("\ufeff")), []byte(DevMarker)) {
+	if !bytes.HasPrefix(file, []byte(DevMarker)) {
 		return readEnviron(environ)
 	}
 	applying := []string{"LOG", "LOG_LEVEL", "LOG_FORMAT"}

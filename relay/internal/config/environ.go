@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay/internal/text/reload"
 )
@@ -112,8 +113,15 @@ func (e *environment) fromFile(name, base string, k key) {
 
 const maxSecret = 256 << 10
 
-// readSecret returns a file's content.
+// readSecret returns the content of a file that holds one value.
 func readSecret(path string) (value, reason string) {
+	if value, reason = readSmall(path); !utf8.ValidString(value) {
+		return "", "is not UTF-8 text; save it as UTF-8"
+	}
+	return value, reason
+}
+
+func readSmall(path string) (value, reason string) {
 	data, err := reload.File(path)
 	if info, _ := os.Stat(path); len(data) > maxSecret || info != nil && info.Size() > maxSecret {
 		return "", "is larger than 256 KiB"

@@ -7,8 +7,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
 
 	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 )
 
 func secretFile(t *testing.T, content string) string {
@@ -114,4 +117,25 @@ func TestLoad_SecretFiles(t *testing.T) {
 	require.Equal(t, "POSTRIDER_DATABASE_URL_FILE: database.url: conflicts with POSTRIDER_DATABASE_URL; set one of them", got)
 	_, got = load(t, "", config.Options{Environ: []string{"POSTRIDER_KAFKA_SASL_PASSWORD_FILE=/x", "POSTRIDER_KAFKA_SASL_PASSWORD=y"}})
 	require.Equal(t, "POSTRIDER_KAFKA_SASL_PASSWORD_FILE: kafka.sasl.password: conflicts with POSTRIDER_KAFKA_SASL_PASSWORD; set one of them", got)
+}
+
+func TestSecretFiles_LoadAsEditorsSaveThem(t *testing.T) {
+	t.Parallel()
+	const password, url = "pässword", "postgres://app@db/shop"
+	for name, e := range map[string]encoding.Encoding{
+		"UTF-8": unicode.UTF8, "UTF-8 with a mark": unicode.UTF8BOM,
+		"UTF-16LE": unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), "UTF-16BE": unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
+	} {
+		file := func(line string) string {
+			text, err := e.NewEncoder().String(line + "\r\n")
+			require.NoError(t, err)
+			return secretFile(t, text)
+		}
+		l, problems := load(t, "", config.Options{Environ: []string{"POSTRIDER_DATABASE_URL_FILE=" + file(url), "POSTRIDER_DATABASE_PASSWORD_FILE=" + file(password)}})
+		require.Empty(t, problems, name)
+		require.Equal(t, password, l.Database.Password.Reveal(), name)
+		require.Equal(t, "postgres://app:p%C3%A4ssword@db/shop", dburl.Refresh(l.StoreURL()), "%s: each connection reads the files again", name)
+	}
+	_, problems := load(t, "", config.Options{Environ: []string{"POSTRIDER_DATABASE_PASSWORD_FILE=" + secretFile(t, "p\xe4ssword")}})
+	require.Equal(t, "POSTRIDER_DATABASE_PASSWORD_FILE: database.password: the file is not UTF-8 text; save it as UTF-8", problems)
 }

@@ -1,12 +1,11 @@
 package config
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 // TestKeys holds that every key is documented and has a variable of its own.
@@ -72,14 +71,10 @@ func TestNearest(t *testing.T) {
 	names := []string{"batch", "batch_bytes", "poll_interval", "name", "url"}
 	for name, want := range map[string]string{
 		"bacth": "batch", "BATCH": "batch", "batchbytes": "batch_bytes", "batch-bytes": "batch_bytes", "poll.interval": "poll_interval",
-		"polinterval": "poll_interval", "nmae": "name", "urls": "url", "zebra": "", "": "", "x": "",
+		"polinterval": "poll_interval", "nmae": "name", "urls": "url", "zebra": "", "ulr": "url", "uri2": "", strings.Repeat("batch", 20): "", "": "", "x": "",
 	} {
 		require.Equal(t, want, Nearest(name, names), name)
 	}
-	require.Zero(t, spelling.Distance("same", "same"))
-	require.Equal(t, 1, spelling.Distance("ab", "ba"))
-	require.Equal(t, 3, spelling.Distance("", "abc"))
-	require.Equal(t, 3, spelling.Distance("kitten", "sitting"))
 }
 
 func TestSnake(t *testing.T) {

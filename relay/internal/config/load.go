@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -197,11 +198,11 @@ func readFile(o Options) ([]byte, error) {
 		f = opened
 	}
 	defer func() { _ = f.Close() }()
-	text, err := io.ReadAll(io.LimitReader(f, maxYAML+1))
+	text, err := io.ReadAll(io.LimitReader(smallfile.Text(f), maxYAML+1))
 	if err != nil {
 		return nil, fileError(o.File, err)
 	}
-	return fromUTF16(text), nil
+	return text, nil
 }
 
 func fileError(name string, err error) error {

@@ -93,15 +93,14 @@ func (l *Loaded) mergeKafkaFile(d *decoder) {
 }
 
 func readProperties(path string) (values map[string]string, text string, err error) {
-	text, reason := readSecret(path)
+	text, reason := readSmall(path)
 	if reason != "" {
 		return nil, "", errors.New(reason)
 	}
-	decoded := fromUTF16([]byte(text))
-	if slices.Contains(decoded, 0) {
+	if strings.ContainsRune(text, 0) {
 		return nil, "", errors.New("is not text; save it as UTF-8")
 	}
-	values, err = javaprops.Parse(decoded)
+	values, err = javaprops.Parse([]byte(text))
 	placeholders := 0
 	for _, value := range values {
 		placeholders += len(providerReference.FindAllStringIndex(value, -1))
@@ -109,12 +108,12 @@ func readProperties(path string) (values map[string]string, text string, err err
 	if placeholders > maxPlaceholders {
 		return nil, "", fmt.Errorf("has more than %d placeholders", maxPlaceholders)
 	}
-	return values, string(decoded), err
+	return values, text, err
 }
 
 var (
 	propertyKey       = regexp.MustCompile(`^(?:[A-Za-z][\w-]{0,23}(?:\.[\w-]{1,24})+|[a-z]{1,12})$`)
-	leadingKey        = regexp.MustCompile(`^[\s\x{feff}]*([^\s=:]*)`)
+	leadingKey        = regexp.MustCompile(`^\s*([^\s=:]*)`)
 	providerReference = regexp.MustCompile(`\$\{(\w+):(?:([^}]*):)?([^}:]+)\}`)
 )
 
@@ -142,6 +141,9 @@ func (f *propertiesFile) resolve(values map[string]string, name string) (value s
 		}
 		return found
 	})
+	if err == nil && javaprops.Garbled(value) {
+		err = errors.New(javaprops.NotUTF8)
+	}
 	return strings.TrimSpace(value), err
 }
 

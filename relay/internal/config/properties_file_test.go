@@ -59,7 +59,7 @@ func TestPropertiesFile_LoadsAsEditorsSaveIt(t *testing.T) {
 	require.NoError(t, err)
 	for _, text := range []string{
 		clientProperties, utf16, "\ufeff" + strings.ReplaceAll(clientProperties, "\n", "\r\n"),
-		strings.ReplaceAll(clientProperties, "é", "\xe9"), strings.ReplaceAll(clientProperties, "é", `\u00e9`),
+		clientProperties + "\n# caf\xe9\n", strings.ReplaceAll(clientProperties, "é", `\u00e9`),
 	} {
 		l, problems := loadProperties(t, text, "")
 		require.Empty(t, problems)
@@ -140,4 +140,11 @@ func TestProperties_RotatedPasswordReachesNewConnections(t *testing.T) {
 			require.NoError(t, client.Ping(t.Context()), "%s: %q", name, content)
 		}
 	}
+}
+
+func TestPropertiesFile_NamesAValueThatIsNotUTF8(t *testing.T) {
+	t.Parallel()
+	_, problems := loadProperties(t, strings.ReplaceAll(clientProperties, "é", "\xe9"), "")
+	require.Contains(t, problems, "kafka.sasl.jaas.config: is not UTF-8 text")
+	require.NotContains(t, problems, "hunter2")
 }

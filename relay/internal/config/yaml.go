@@ -61,7 +61,6 @@ func (r *reader) read(text []byte) *node {
 		r.add(nothing.origin, "", fmt.Sprintf("is larger than %d KiB", maxYAML>>10), "is it the right file?")
 		return nothing
 	}
-	text = bytes.TrimPrefix(text, []byte("\ufeff"))
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 	if !bytes.Contains(text, []byte("\n")) {
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))

@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
+	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
 )
 
@@ -84,7 +84,7 @@ func ReadWorker(r io.Reader) (worker map[string]string, err error) {
 }
 
 func readAll(r io.Reader) ([]byte, error) {
-	text, err := io.ReadAll(io.LimitReader(transform.NewReader(r, unicode.BOMOverride(transform.Nop)), maxFileSize+1))
+	text, err := io.ReadAll(io.LimitReader(smallfile.Text(r), maxFileSize+1))
 	if len(text) > maxFileSize {
 		return nil, errors.New("is larger than 1 MiB")
 	}
@@ -103,6 +103,11 @@ func parseProperties(text []byte) (map[string]string, error) {
 	settings, err := javaprops.Parse(text)
 	if err != nil {
 		return nil, errors.New("is neither JSON nor Java properties")
+	}
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		if javaprops.Garbled(settings[name]) {
+			return settings, fmt.Errorf("has a value for %q that %s", name, javaprops.NotUTF8)
+		}
 	}
 	return settings, nil
 }

@@ -11,9 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
+	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 )
@@ -84,7 +82,7 @@ func (f *tokenFile) read() (content []byte, err error) {
 		if !info.Mode().IsRegular() || info.Size() > maxTokenFile {
 			return nil, fmt.Errorf("must be a regular file of at most %d KiB", maxTokenFile>>10)
 		}
-		content, err = os.ReadFile(f.path)
+		content, err = smallfile.Read(f.path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot be read: %w", errors.Unwrap(err))
@@ -94,11 +92,7 @@ func (f *tokenFile) read() (content []byte, err error) {
 
 // parseTokens returns the valid tokens, and an error for the first invalid line.
 func parseTokens(content []byte, role Role) (tokens []token, err error) {
-	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
-	if err != nil {
-		return nil, err
-	}
-	for i, line := range lineBreak.Split(string(text), -1) {
+	for i, line := range lineBreak.Split(string(content), -1) {
 		name, secret := splitLine(line)
 		problem := "expected a token of 16 to 512 ASCII characters, without spaces"
 		if validSecret.MatchString(secret) {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/postrider/postrider/relay/internal/text/reload"
 )
 
@@ -47,24 +49,17 @@ func collectorURL(configured string) (*url.URL, error) {
 	return u, nil
 }
 
-func requestHeaders() (http.Header, error) {
-	list, name := otlpEnv("HEADERS")
-	headers := http.Header{}
-	for pair := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
-		key, escaped, found := strings.Cut(pair, "=")
-		key = strings.TrimSpace(key)
-		value, err := url.PathUnescape(strings.TrimSpace(escaped))
-		// "Authorization: Basic abc=" must not reach net/http, whose error would quote it.
-		if !found || err != nil || key == "" || strings.ContainsAny(key, ": \t") {
-			return nil, fmt.Errorf("%s is malformed; use name=value pairs separated by commas, with percent-encoded values", name)
+// checkHeaders precedes the exporter, which would print a malformed pair with its secret.
+func checkHeaders() error {
+	for _, name := range []string{"OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS"} {
+		for pair := range strings.FieldsFuncSeq(env(name), func(r rune) bool { return r == ',' }) {
+			key, value, found := strings.Cut(pair, "=")
+			if _, err := url.PathUnescape(value); !found || err != nil || !httpguts.ValidHeaderFieldName(strings.TrimSpace(key)) {
+				return fmt.Errorf("%s is malformed; use name=value pairs separated by commas, with percent-encoded values", name)
+			}
 		}
-		headers.Set(key, value)
 	}
-	headers.Set("Content-Type", "application/x-protobuf")
-	if compression, _ := otlpEnv("COMPRESSION"); strings.EqualFold(compression, "gzip") {
-		headers.Set("Content-Encoding", "gzip")
-	}
-	return headers, nil
+	return nil
 }
 
 func httpClient() (*http.Client, error) {

@@ -1,23 +1,21 @@
 package tracing
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"net/url"
 
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// exporter speaks OTLP/HTTP. The official one would link gRPC into every service that embeds the relay.
+// exporter is the OTLP/HTTP exporter, made safe for a relay: it never delays a shutdown, and logs no secrets.
 type exporter struct {
+	sdk.SpanExporter
 	url     *url.URL
-	headers http.Header
 	client  *http.Client
 	log     *slog.Logger
 	aborted context.Context
@@ -26,15 +24,21 @@ type exporter struct {
 }
 
 // newExporter returns nil if tracing is off.
-func newExporter(o Options) (_ *exporter, err error) {
+func newExporter(ctx context.Context, o Options) (_ *exporter, err error) {
 	e := &exporter{log: o.Logger}
 	if e.url, err = collectorURL(o.Endpoint); e.url == nil {
 		return nil, err
 	}
-	if e.headers, err = requestHeaders(); err != nil {
+	if err := checkHeaders(); err != nil {
 		return nil, err
 	}
 	if e.client, err = httpClient(); err != nil {
+		return nil, err
+	}
+	// The exporter would drop a URL's query and user, and quote its path in errors. So it gets only the host.
+	e.SpanExporter, err = otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL("https://"+e.url.Host),
+		otlptracehttp.WithHTTPClient(&http.Client{Transport: e}), otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
+	if err != nil {
 		return nil, err
 	}
 	e.aborted, e.abort = context.WithCancel(context.Background())
@@ -49,7 +53,10 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.aborted, cancel)()
-	err := e.post(ctx, encodeRequest(spans))
+	err := e.SpanExporter.ExportSpans(ctx, spans)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = failed.Err
+	}
 	if err != nil && !e.failing {
 		e.log.Warn("cannot export spans; dropping them until the collector recovers", "collector", e.url.Host, "error", err.Error(),
 			"hint", "check that the endpoint accepts OTLP/HTTP, usually on port 4318; event delivery is not affected")
@@ -60,33 +67,23 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 	return nil
 }
 
-func (e *exporter) post(ctx context.Context, body []byte) error {
-	if e.headers.Get("Content-Encoding") == "gzip" {
-		var compressed bytes.Buffer
-		w := gzip.NewWriter(&compressed)
-		_, _ = w.Write(body) // writing to memory cannot fail
-		_ = w.Close()
-		body = compressed.Bytes()
-	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url.String(), bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	request.Header = e.headers.Clone()
+// RoundTrip sends the exporter's request to the configured URL.
+func (e *exporter) RoundTrip(request *http.Request) (*http.Response, error) {
+	request = request.Clone(request.Context())
+	request.URL = e.url
 	response, err := e.client.Do(request)
 	if err != nil {
-		return errors.Unwrap(err) // always a *url.Error, whose URL may hold a token
+		return nil, errors.Unwrap(err) // always a *url.Error, whose URL may hold a token
 	}
-	defer func() { _ = response.Body.Close() }()
-	_, _ = io.CopyN(io.Discard, response.Body, 64<<10) // so that the connection is reused
-	if response.StatusCode/100 != 2 {
-		return fmt.Errorf("HTTP %d %s", response.StatusCode, http.StatusText(response.StatusCode))
+	if response.StatusCode/100 != 2 { // The body could repeat a token.
+		_ = response.Body.Close()
+		return nil, fmt.Errorf("HTTP %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 	}
-	return nil
+	return response, nil
 }
 
-func (e *exporter) Shutdown(context.Context) error {
+func (e *exporter) Shutdown(ctx context.Context) error {
 	e.abort()
 	e.client.CloseIdleConnections()
-	return nil
+	return e.SpanExporter.Shutdown(ctx)
 }

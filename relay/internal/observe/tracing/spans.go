@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -97,8 +98,8 @@ func (t *Tracer) start(ctx context.Context, records []event.Record) trace.Span {
 		attribute.Int("messaging.batch.message_count", len(records)),
 	}
 	if !slices.ContainsFunc(records, func(r event.Record) bool { return r.Topic != topic }) {
-		name += " " + topic
-		attrs = append(attrs, attribute.String("messaging.destination.name", topic))
+		name += " " + validText(topic)
+		attrs = append(attrs, attribute.String("messaging.destination.name", validText(topic)))
 	}
 	_, span := t.tracer.Start(ctx, name, trace.WithNewRoot(), trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attrs...))
 	return span
@@ -121,9 +122,9 @@ func addResult(span trace.Span, record *event.Record, result event.Result) {
 	if !writer.IsSampled() {
 		return // links are limited, and this one would lead nowhere
 	}
-	attrs := append(make([]attribute.KeyValue, 0, 4), attribute.String("messaging.destination.name", record.Topic))
+	attrs := append(make([]attribute.KeyValue, 0, 4), attribute.String("messaging.destination.name", validText(record.Topic)))
 	if id := cmp.Or(header(record, "event_id"), header(record, "id")); id != "" { // Debezium's profile uses "id"
-		attrs = append(attrs, attribute.String("messaging.message.id", id))
+		attrs = append(attrs, attribute.String("messaging.message.id", validText(id)))
 	}
 	if failure != nil {
 		attrs = append(attrs, attribute.String("error.type", failure.Code))
@@ -142,3 +143,6 @@ func header(record *event.Record, name string) string {
 	}
 	return ""
 }
+
+// validText replaces invalid UTF-8, with which the whole export would fail.
+func validText(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }

@@ -39,7 +39,7 @@ type Tracer struct {
 // Start returns nil if tracing is off. Unusable OTEL_* variables only cause a warning, because platforms set them
 // for every process, and they must not stop delivery.
 func Start(ctx context.Context, o Options) *Tracer {
-	e, err := newExporter(o)
+	e, err := newExporter(ctx, o)
 	if err != nil {
 		o.Logger.Warn("tracing is off", "error", err.Error())
 	}

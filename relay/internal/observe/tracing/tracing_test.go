@@ -19,8 +19,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel"
-	commonpb "go.opentelemetry.io/proto/slim/otlp/common/v1"
-	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
+	commonpb "go.opentelemetry.io/proto/otlp/common/v1"
+	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
 
@@ -217,4 +217,24 @@ func TestEnvironmentSelectsTheCollector(t *testing.T) {
 			require.Same(t, inner, tracer.Sink(inner))
 		})
 	}
+}
+
+func TestCredentialsInTheURLReachTheCollectorButNotTheLog(t *testing.T) {
+	var got []string
+	collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, password, _ := r.BasicAuth()
+		got = append(got, password, r.RequestURI)
+		http.Error(w, "unknown token secret", http.StatusServiceUnavailable)
+	}))
+	var log bytes.Buffer
+	endpoint := strings.Replace(collector.URL, "//", "//relay:secret@", 1) + "/secret?token=secret"
+	tracer := Start(t.Context(), Options{Endpoint: endpoint, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	_, err := tracer.Term(fakeTerm{results: make([]event.Result, 1)}).Commit(t.Context(), []event.Record{record("orders\xff", "e", sampled)}, nil)
+	require.NoError(t, err)
+	require.NoError(t, tracer.provider.ForceFlush(t.Context()))
+	tracer.Close()
+	collector.Close()
+	require.Equal(t, []string{"secret", "/secret/v1/traces?token=secret"}, got)
+	require.Contains(t, log.String(), `error="HTTP 503 Service Unavailable"`)
+	require.NotContains(t, log.String(), "secret")
 }

@@ -136,6 +136,7 @@ var thirdParty = map[string][]string{
 	consumerPart + "keyqueue":                {"github.com/twmb/franz-go"},
 	consumerPart + "member":                  {"github.com/twmb/franz-go", "github.com/klauspost/compress/zstd"}, // franz-go links it anyway.
 	library + "/internal/copytopic":          {"github.com/twmb/franz-go"},
+	library + "/internal/smallfile":          {"golang.org/x/text"}, // pgx links it anyway.
 	library + "/internal/owntopic":           {"github.com/twmb/franz-go"},
 	library + "/internal/kafkatool":          {"github.com/twmb/franz-go"},
 	library + "/internal/consumerlink":       {"github.com/twmb/franz-go"},

@@ -3,55 +3,25 @@ package duration
 
 import (
 	"errors"
-	"math"
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/xhit/go-str2duration/v2"
 )
 
-// Errors never quote the input, which could be a secret pasted into the wrong field.
-var (
-	errSyntax = errors.New("expected a duration with a unit, such as 500ms, 30s, 1h30m or 7d")
-	errRange  = errors.New("duration is longer than 292 years")
-)
+// The error never quotes the input, which could be a secret pasted into the wrong field.
+var errSyntax = errors.New("expected a duration with a unit, such as 500ms, 30s, 1h30m or 7d")
 
-var term = regexp.MustCompile(`^([0-9.]+) *([a-zµμ]+) *`)
-
-var hoursIn = map[string]time.Duration{"d": 24, "w": 7 * 24}
+var spacedUnit = regexp.MustCompile(` *(\pL+) *`)
 
 // Parse accepts what time.ParseDuration does, the units d (24h) and w (7d), and spaces, as in "1d 12h".
 func Parse(s string) (time.Duration, error) {
-	s = strings.TrimSpace(s)
-	if d, err := time.ParseDuration(s); err == nil {
-		return d, nil
+	d, err := str2duration.ParseDuration(spacedUnit.ReplaceAllString(strings.TrimSpace(s), "$1"))
+	if err != nil {
+		return 0, errSyntax
 	}
-	sign := time.Duration(-1)
-	s, negative := strings.CutPrefix(s, "-")
-	if !negative {
-		sign, s = 1, strings.TrimPrefix(s, "+")
-	}
-	var total time.Duration
-	for {
-		m := term.FindStringSubmatch(s)
-		if m == nil {
-			return 0, errSyntax
-		}
-		unit, factor := m[2], time.Duration(1)
-		if hours, ok := hoursIn[unit]; ok {
-			unit, factor = "h", hours
-		}
-		d, err := time.ParseDuration(m[1] + unit)
-		if err != nil {
-			return 0, errSyntax
-		}
-		if d > (math.MaxInt64-total)/factor {
-			return 0, errRange
-		}
-		total += d * factor
-		if s = s[len(m[0]):]; s == "" {
-			return sign * total, nil
-		}
-	}
+	return d, nil
 }
 
 // Value is a pflag.Value that uses Parse.

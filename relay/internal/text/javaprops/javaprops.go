@@ -16,13 +16,16 @@ const UnrelatedKeyFix = "remove it, or check its name in the Java client's docum
 // The library does not continue a line across CRLF.
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// Parse reads UTF-8 or, failing that, ISO 8859-1. Its error quotes nothing, since the text may hold secrets.
+// NotUTF8 is the reason and remedy for a value that is Garbled.
+const NotUTF8 = "is not UTF-8 text; save the file as UTF-8"
+
+// Garbled reports whether a value had bytes that are not UTF-8. The rest of its file may be usable.
+func Garbled(value string) bool { return strings.ContainsRune(value, utf8.RuneError) }
+
+// Parse reads UTF-8. Its error quotes nothing, since the text may hold secrets.
 func Parse(text []byte) (map[string]string, error) {
 	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
-	if !utf8.Valid(text) {
-		loader.Encoding = properties.ISO_8859_1
-	}
-	p, err := loader.LoadBytes([]byte(lineEnds.Replace(strings.TrimPrefix(string(text), "\ufeff")) + "\n"))
+	p, err := loader.LoadBytes([]byte(lineEnds.Replace(string(text)) + "\n"))
 	if err != nil {
 		return nil, errors.New(`is not a Java properties file: a key is missing or a \u escape is invalid`)
 	}
