@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/retention/partition"
+	"github.com/postrider/postrider/relay/internal/source/db/partition"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 

@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -40,7 +41,7 @@ func (s *session) locate(ctx context.Context, createFile bool) (pool *sql.DB, he
 	case outbox.Postgres:
 		server, schema, err = identifyPostgres(ctx, pool)
 	case outbox.MySQL:
-		server, _, _, err = db.MySQLServer(ctx, pool)
+		server, _, _, err = mysqldialect.Server(ctx, pool)
 	case outbox.SQLite: // Its path says it all, so this only shows that the file is a database.
 		err = pool.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_master").Scan(new(int))
 	}

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/retention/partition"
+	"github.com/postrider/postrider/relay/internal/source/db/partition"
 )
 
 // OpenPartitions opens separate connections for maintenance, whose scans can outlast the store's statement timeout.

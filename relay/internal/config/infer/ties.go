@@ -11,6 +11,8 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/dialects"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -44,11 +46,11 @@ func (in *inference) checkTies(ctx context.Context, cfg *config.Loaded, m *mappi
 }
 
 func (in *inference) orderRemedy(ctx context.Context) string {
-	advice := db.OrderAdvice{Catalog: mapping.CatalogOf(in.quoted(), names(in.columns)), Engine: in.dialect}
+	advice := db.OrderAdvice{Catalog: mapping.CatalogOf(in.quoted(), names(in.columns)), Dialect: dialects.For(in.dialect)}
 	if serial := filter(in.columns, isSerial); serial != nil {
 		advice.Counter = serial[0].name
 	}
-	advice.Partitioned = in.dialect == outbox.Postgres && in.list(ctx, db.PartitionedQuery(in.quoted())) != nil
+	advice.Partitioned = in.dialect == outbox.Postgres && in.list(ctx, pgdialect.PartitionedQuery(in.quoted())) != nil
 	return advice.Remedy()
 }
 

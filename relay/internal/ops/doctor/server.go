@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -126,7 +127,7 @@ func (d *doctor) unlimitedSlot(ctx context.Context) error {
 	if db.EngineOf(d.Config.StoreURL()) != outbox.Postgres {
 		return nil
 	}
-	risk, err := db.UnlimitedSlots(ctx, d.query)
+	risk, err := pgdialect.UnlimitedSlots(ctx, d.query)
 	if risk != nil {
 		d.Warn("log.disk", risk.Evidence, risk.Fix)
 	}

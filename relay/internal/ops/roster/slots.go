@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
 // AbandonedSlots returns the replication slots that dropped tenants and tables have left in the databases of the
 // log-only entries. A database that does not answer is left out, because its outboxes report that.
-func (r *Roster) AbandonedSlots(ctx context.Context) (slots []db.Slot) {
+func (r *Roster) AbandonedSlots(ctx context.Context) (slots []pgdialect.Slot) {
 	ctx, cancel := context.WithTimeout(ctx, discoveryTimeout)
 	defer cancel()
 	var urls []string

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/retention/partition"
+	"github.com/postrider/postrider/relay/internal/source/db/partition"
 )
 
 const (

@@ -2,17 +2,16 @@ package db
 
 import (
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 )
 
 // Catalog describes a live table.
 type Catalog struct {
 	Engine   outbox.Dialect
-	Table    string           // quoted, with its schema
-	User     string           // quoted for GRANT
-	Zone     string           // PostgreSQL: of timestamps without a time zone
-	Charset  *pgtable.Charset // PostgreSQL
-	RowIDs   bool             // SQLite: the table has a rowid
+	Table    string  // quoted, with its schema
+	User     string  // quoted for GRANT
+	Dialect  Dialect // for the table's time zone and encoding
+	Zone     string  // PostgreSQL: of timestamps without a time zone
+	RowIDs   bool    // SQLite: the table has a rowid
 	Columns  []Column
 	Indexes  []Index
 	Notices  []string
@@ -43,14 +42,6 @@ type Index struct {
 	Unique, Partial bool
 }
 
-// Dialect returns the SQL for the table's database and time zone.
-func (c Catalog) Dialect() Dialect {
-	if c.Engine == outbox.Postgres {
-		return postgres{zone: c.Zone, charset: c.Charset}
-	}
-	return For(c.Engine)
-}
-
 // Kind is a class of column types.
 type Kind int
 
@@ -67,7 +58,7 @@ const (
 	KindLocalTime // a time without one
 )
 
-func kindOf(c Column) Kind {
+func KindOf(c Column) Kind {
 	switch c.Type {
 	case "int2", "int4", "int8", "tinyint", "smallint", "mediumint", "int", "integer", "bigint":
 		return KindInteger
@@ -96,4 +87,4 @@ type Ref struct {
 	Expr string // NULL for a column that is not mapped
 }
 
-func (r Ref) absent() bool { return r.Expr == "NULL" }
+func (r Ref) Absent() bool { return r.Expr == "NULL" }

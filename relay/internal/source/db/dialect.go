@@ -20,17 +20,6 @@ type Dialect interface {
 	diagnostics
 }
 
-// For returns a database's SQL. To read times without a zone, use Catalog.Dialect.
-func For(engine outbox.Dialect) Dialect {
-	switch engine {
-	case outbox.Postgres:
-		return postgres{}
-	case outbox.SQLite:
-		return sqlite{}
-	}
-	return mysql{}
-}
-
 // EngineOf returns the database of a normalized URL, with MariaDB as MySQL, or "".
 func EngineOf(url string) outbox.Dialect {
 	switch scheme, _, _ := strings.Cut(url, ":"); scheme {
@@ -126,6 +115,12 @@ type rowIDs interface {
 
 // Table names are quoted. Where one comes in parts, they are not.
 type statements interface {
+	// AddCounter returns the statement that adds a column which the database numbers, or "" if it cannot. The service's INSERTs
+	// must work unchanged afterwards.
+	AddCounter(table, column string, partitioned bool) string
+	// StorageQuery returns the query for a text that changes when a table is recreated, and may change when it is rebuilt.
+	// Only a database with a change log needs one.
+	StorageQuery(table []string) string
 	// ForceIndex is the hint, after a table's alias, that rules out a scan; "" if none is needed.
 	ForceIndex(name string) string
 	// ShareLock ends a SELECT, so that it leaves out the rows that open transactions have changed or locked. It is "" if

@@ -23,13 +23,13 @@ var (
 	TimeInID = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?([+-]\d\d(:\d\d){0,2})?$`)
 )
 
-// escapeID is the expression that escapes a text which compares byte by byte.
-func escapeID(text string) string {
+// EscapeID is the expression that escapes a text which compares byte by byte.
+func EscapeID(text string) string {
 	return fmt.Sprintf("coalesce(nullif(replace(replace(%s, '%%', '%%25'), ',', '%%2C'), ''), '%%')", text)
 }
 
-// idPart is a typed column in a row id, given its forms as text, in hexadecimal and in UTC.
-func idPart(c Ref, text, hex, utc string) string {
+// IDPart is a typed column in a row id, given its forms as text, in hexadecimal and in UTC.
+func IDPart(c Ref, text, hex, utc string) string {
 	switch c.Kind {
 	case KindInteger, KindUUID:
 		return text
@@ -38,10 +38,10 @@ func idPart(c Ref, text, hex, utc string) string {
 	case KindBinary:
 		return "CASE WHEN " + c.Expr + " IS NOT NULL THEN coalesce(nullif(" + hex + ", ''), '%') END"
 	}
-	return "CASE WHEN " + c.Expr + " IS NOT NULL THEN " + escapeID(text) + " END"
+	return "CASE WHEN " + c.Expr + " IS NOT NULL THEN " + EscapeID(text) + " END"
 }
 
-func unescapeID(part string) string {
+func UnescapeID(part string) string {
 	switch {
 	case part == "%":
 		return ""
@@ -51,8 +51,8 @@ func unescapeID(part string) string {
 	return idUnescaper.Replace(part)
 }
 
-// isUUID checks the length and the characters, for every row that is read or marked.
-func isUUID(text string) bool {
+// IsUUID checks the length and the characters, for every row that is read or marked.
+func IsUUID(text string) bool {
 	for _, c := range []byte(text) {
 		if c != '-' && c-'0' > 9 && (c|0x20)-'a' > 5 {
 			return false
@@ -61,10 +61,10 @@ func isUUID(text string) bool {
 	return len(text) == 36
 }
 
-func isHex(text string) bool { return len(text)%2 == 0 && strings.Trim(text, hexDigits) == "" }
+func IsHex(text string) bool { return len(text)%2 == 0 && strings.Trim(text, hexDigits) == "" }
 
-// splitIDs converts each part of the row ids, and drops the ids that have an invalid part.
-func splitIDs(key []Ref, rows []event.RowID, convert func(c Ref, part string) (string, bool)) [][]string {
+// SplitIDs converts each part of the row ids, and drops the ids that have an invalid part.
+func SplitIDs(key []Ref, rows []event.RowID, convert func(c Ref, part string) (string, bool)) [][]string {
 	keys := make([][]string, 0, len(rows))
 	for _, row := range rows {
 		parts := strings.Split(string(row), ",")
@@ -79,29 +79,29 @@ func splitIDs(key []Ref, rows []event.RowID, convert func(c Ref, part string) (s
 	return keys
 }
 
-func splitID(key []Ref, row event.RowID, convert func(c Ref, part string) (string, bool)) []string {
-	if keys := splitIDs(key, []event.RowID{row}, convert); len(keys) > 0 {
+func SplitID(key []Ref, row event.RowID, convert func(c Ref, part string) (string, bool)) []string {
+	if keys := SplitIDs(key, []event.RowID{row}, convert); len(keys) > 0 {
 		return keys[0]
 	}
 	return nil
 }
 
-// idLiteral turns one part of a row id into a literal.
-func idLiteral(d Dialect, k Kind, part string) (literal string, valid bool) {
-	switch part = unescapeID(part); k {
+// IDLiteral turns one part of a row id into a literal.
+func IDLiteral(d Dialect, k Kind, part string) (literal string, valid bool) {
+	switch part = UnescapeID(part); k {
 	case KindInteger:
 		return part, IsInteger(part)
 	case KindBinary:
-		return d.BytesLiteral(part), isHex(part)
+		return d.BytesLiteral(part), IsHex(part)
 	}
 	return d.Literal(part), true
 }
 
-func keyColumns(key []Ref) string {
+func KeyColumns(key []Ref) string {
 	return "(" + Join(key, ", ", func(c Ref) string { return c.Expr }) + ")"
 }
 
-// keyValues lists one column of split ids.
-func keyValues(keys [][]string, i int) string {
+// KeyValues lists one column of split ids.
+func KeyValues(keys [][]string, i int) string {
 	return Join(keys, ",", func(key []string) string { return key[i] })
 }

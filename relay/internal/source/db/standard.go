@@ -15,62 +15,62 @@ import (
 // BlocksWriters precedes a recommended statement that holds up the services' transactions until it ends.
 const BlocksWriters = "when writers can wait for it to finish, run: "
 
-const numberLiteral = `-?\d+(\.\d+)?(e[+-]?\d+)?`
+const NumberLiteral = `-?\d+(\.\d+)?(e[+-]?\d+)?`
 
-// standard is what at least two databases share. Each dialect embeds it and overrides the rest.
-type standard struct{}
+// Standard is what at least two databases share. Each dialect embeds it and overrides the rest.
+type Standard struct{}
 
-func (standard) Quote(name string) string          { return outbox.Postgres.QuoteIdent(name) }
-func (standard) BytesLiteral(hex string) string    { return "x'" + hex + "'" }
-func (standard) Param(int) string                  { return "?" }
-func (standard) Kind(c Column) Kind                { return kindOf(c) }
-func (standard) AsText(expr string) string         { return "CAST(" + expr + " AS text)" }
-func (standard) Contains(expr, part string) string { return "instr(" + expr + ", " + part + ") > 0" }
-func (standard) FitInteger(c Ref, expr string) string {
+func (Standard) Quote(name string) string          { return outbox.Postgres.QuoteIdent(name) }
+func (Standard) BytesLiteral(hex string) string    { return "x'" + hex + "'" }
+func (Standard) Param(int) string                  { return "?" }
+func (Standard) Kind(c Column) Kind                { return KindOf(c) }
+func (Standard) AsText(expr string) string         { return "CAST(" + expr + " AS text)" }
+func (Standard) Contains(expr, part string) string { return "instr(" + expr + ", " + part + ") > 0" }
+func (Standard) FitInteger(c Ref, expr string) string {
 	if c.Type == "int2" {
 		return "least(" + expr + ", 32767)"
 	}
 	return expr
 }
 
-func (standard) FitText(_ Ref, expr string) string { return expr }
-func (standard) ForceIndex(string) string          { return "" }
-func (standard) ShareLock() string                 { return "" }
-func (standard) Delete(table, _ string) string     { return "DELETE FROM " + table + " AS t" }
-func (standard) BindID(_ *[]any, id string) string { return id }
-func (standard) TableOptions() string              { return "" }
-func (s standard) IndexTerm(c Column) string       { return s.Quote(c.Name) }
-func (standard) Unused(string) string              { return "SELECT 1 FROM (SELECT 1) one WHERE FALSE" }
-func (standard) CurrentUser() string               { return "CURRENT_USER" }
-func (standard) GrantSchema() string               { return "" }
-func (s standard) Grantee(user string) string      { return s.Quote(user) }
+func (Standard) FitText(_ Ref, expr string) string { return expr }
+func (Standard) ForceIndex(string) string          { return "" }
+func (Standard) ShareLock() string                 { return "" }
+func (Standard) Delete(table, _ string) string     { return "DELETE FROM " + table + " AS t" }
+func (Standard) BindID(_ *[]any, id string) string { return id }
+func (Standard) TableOptions() string              { return "" }
+func (s Standard) IndexTerm(c Column) string       { return s.Quote(c.Name) }
+func (Standard) Unused(string) string              { return "SELECT 1 FROM (SELECT 1) one WHERE FALSE" }
+func (Standard) CurrentUser() string               { return "CURRENT_USER" }
+func (Standard) GrantSchema() string               { return "" }
+func (s Standard) Grantee(user string) string      { return s.Quote(user) }
 
-func (standard) DeleteIDs(from, id string, ids []string, condition string) (string, []any) {
-	return fmt.Sprintf("DELETE FROM %s WHERE %s IN %s AND %s", from, id, tuple(ids), condition), nil
+func (Standard) DeleteIDs(from, id string, ids []string, condition string) (string, []any) {
+	return fmt.Sprintf("DELETE FROM %s WHERE %s IN %s AND %s", from, id, Tuple(ids), condition), nil
 }
 
-func (standard) Upsert(key string, columns ...string) string {
+func (Standard) Upsert(key string, columns ...string) string {
 	return "ON CONFLICT (" + key + ") DO UPDATE SET " + Join(columns, ", ", func(c string) string { return c + " = excluded." + c })
 }
 
-func (standard) Matching(columns []string, rows [][]string) string {
-	return tuple(columns) + " IN (" + Join(rows, ", ", tuple) + ")"
+func (Standard) Matching(columns []string, rows [][]string) string {
+	return Tuple(columns) + " IN (" + Join(rows, ", ", Tuple) + ")"
 }
 
-func (standard) ReserveID(context.Context, Query, Exec, string, string, int64) error { return nil }
-func (standard) UnreadSlots(context.Context, Query, int64, bool) ([]Problem, error)  { return nil, nil }
-func (standard) IDRange(context.Context, Query, string, string) ([]Problem, error)   { return nil, nil }
-func (standard) HiddenCascades(context.Context, Query, string, string) string        { return "" }
+func (Standard) ReserveID(context.Context, Query, Exec, string, string, int64) error { return nil }
+func (Standard) UnreadSlots(context.Context, Query, int64, bool) ([]Problem, error)  { return nil, nil }
+func (Standard) IDRange(context.Context, Query, string, string) ([]Problem, error)   { return nil, nil }
+func (Standard) HiddenCascades(context.Context, Query, string, string) string        { return "" }
 
-func (standard) LogRetention(context.Context, Query) ([]Problem, []string, error) {
+func (Standard) LogRetention(context.Context, Query) ([]Problem, []string, error) {
 	return nil, nil, nil
 }
 
-func (standard) Failover(context.Context, Query, []Standby, bool) ([]Problem, []string, error) {
+func (Standard) Failover(context.Context, Query, []Standby, bool) ([]Problem, []string, error) {
 	return nil, nil, nil
 }
 
-const asynchronous = "replication is asynchronous: a failover can lose committed events, leave events in Kafka that the database lacks, and publish others again"
+const Asynchronous = "replication is asynchronous: a failover can lose committed events, leave events in Kafka that the database lacks, and publish others again"
 
 // Join renders each item and joins the results.
 func Join[T any](items []T, separator string, render func(T) string) string {
@@ -86,7 +86,7 @@ func IntegerList(rows []event.RowID) string {
 	return Join(rows, ",", func(row event.RowID) string { return string(row) })
 }
 
-func tuple(items []string) string { return "(" + strings.Join(items, ", ") + ")" }
+func Tuple(items []string) string { return "(" + strings.Join(items, ", ") + ")" }
 
 // IsInteger reports whether a text is a decimal integer of any size.
 func IsInteger(text string) bool {
@@ -94,8 +94,8 @@ func IsInteger(text string) bool {
 	return digits != "" && strings.Trim(digits, "0123456789") == ""
 }
 
-// bareNumber reports whether a value must be written without quotes to compare as a number.
-func bareNumber(c Ref, text string) bool {
+// BareNumber reports whether a value must be written without quotes to compare as a number.
+func BareNumber(c Ref, text string) bool {
 	return IsInteger(text) && (c.Kind == KindInteger || c.Kind == KindFlag || c.Type == "")
 }
 
@@ -115,23 +115,23 @@ func EpochMicros(n, divide string) string {
 		"WHEN %[1]s < 1e17 THEN %[1]s ELSE %[1]s %[2]s 1000 END", n, divide)
 }
 
-// epoch is the reverse of EpochMicros.
-func (f TimeFormat) epoch(micros, divide string) string {
+// Epoch is the reverse of EpochMicros.
+func (f TimeFormat) Epoch(micros, divide string) string {
 	return "(" + micros + ")" + map[int]string{10: " " + divide + " 1000000", 13: " " + divide + " 1000", 19: " * 1000"}[f.Digits]
 }
 
 var generated = regexp.MustCompile(`\bGENERATED\b`) // not MySQL's DEFAULT_GENERATED
 
-// storedColumns reads the result of a query for name, type, nullable, ..., generated.
-func storedColumns(rows []Row, err error) (columns []StoredColumn, _ error) {
+// StoredColumns reads the result of a query for name, type, nullable, ..., generated.
+func StoredColumns(rows []Row, err error) (columns []StoredColumn, _ error) {
 	for _, r := range rows {
 		columns = append(columns, StoredColumn{r[0].String, r[1].String, r[2].String == "YES", generated.MatchString(r[len(r)-1].String)})
 	}
 	return columns, err
 }
 
-// argument converts an exported value for the driver.
-func argument(value *string, class string) any {
+// Argument converts an exported value for the driver.
+func Argument(value *string, class string) any {
 	if value == nil {
 		return nil
 	}
@@ -153,8 +153,8 @@ func argument(value *string, class string) any {
 	return *value
 }
 
-// oldestTransactions runs a query for who, age and fix.
-func oldestTransactions(ctx context.Context, query Query, all string, age time.Duration) (found []Problem, err error) {
+// OldestTransactions runs a query for who, age and fix.
+func OldestTransactions(ctx context.Context, query Query, all string, age time.Duration) (found []Problem, err error) {
 	rows, err := query(ctx, fmt.Sprintf("SELECT who, age, fix FROM (%s) t WHERE age >= %.0f ORDER BY age DESC LIMIT 10", all, age.Seconds()))
 	for _, r := range rows {
 		found = append(found, Problem{fmt.Sprintf("%s: open for %ss", r[0].String, r[1].String), r[2].String})

@@ -8,7 +8,10 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/partition"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqlpartition"
 	"github.com/postrider/postrider/relay/internal/source/postgres"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgpartition"
 	"github.com/postrider/postrider/relay/internal/source/table"
 )
 
@@ -29,4 +32,12 @@ func Connect(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 func UnknownScheme() error {
 	return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url",
 		Reason: "invalid or unsupported URL", Fix: "use postgres://, mysql://, mariadb:// or sqlite:"}
+}
+
+// Partitions returns how a database's partitions are maintained. SQLite has none.
+func Partitions(engine outbox.Dialect) partition.OpenEngine {
+	if engine == outbox.Postgres {
+		return pgpartition.Open
+	}
+	return mysqlpartition.Open
 }

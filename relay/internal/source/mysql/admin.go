@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
@@ -27,10 +27,10 @@ func (s *tableDriver) describe(a *sqlstore.Admin) {
 func (l *layout) dialect() sqlstore.Dialect {
 	return sqlstore.Dialect{
 		Table: l.table, Row: col(l.cols.ID), Key: l.key, Payload: col(l.cols.Payload),
-		Now: backend.MySQLMicros("NOW(6)"), Is: l.is, Tag: l.tag(col),
+		Now: mysqldialect.Micros("NOW(6)"), Is: l.is, Tag: l.tag(col),
 		Contains: "INSTR", Text: l.textOf, Clock: l.now, ExtraSet: l.keepTimes,
 		Micros: func(column string) string {
-			micros := backend.MySQLMicros(col(column))
+			micros := mysqldialect.Micros(col(column))
 			if column == l.cols.NextRetryAt { // an event may be scheduled beyond the range of UNIX_TIMESTAMP
 				return fmt.Sprintf("IF(%[1]s >= '2038-01-19', TIMESTAMPDIFF(MICROSECOND, '1970-01-01', %[1]s), %[2]s)", col(column), micros)
 			}

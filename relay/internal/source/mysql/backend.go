@@ -8,11 +8,12 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 )
 
 func (s *tableDriver) Catalog() backend.Catalog {
 	l := s.layout()
-	out := backend.Catalog{Engine: outbox.MySQL, Table: l.table, User: s.server.user, Notices: s.server.notices}
+	out := backend.Catalog{Engine: outbox.MySQL, Dialect: mysqldialect.SQL, Table: l.table, User: s.server.user, Notices: s.server.notices}
 	for _, c := range l.catalog.columns {
 		out.Columns = append(out.Columns, c.Column)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -175,6 +176,6 @@ func (l *layout) roundUp(name string) int64 {
 func (l *layout) tag(ref func(name string) string) string {
 	return cmp.Or(sqlstore.TagExpr(outbox.MySQL, &l.cols, l.claim, func(name string) backend.Ref {
 		c, _ := l.catalog.column(name)
-		return backend.Ref{Expr: ref(name), Kind: backend.For(outbox.MySQL).Kind(backend.Column{Type: c.Type})}
+		return backend.Ref{Expr: ref(name), Kind: mysqldialect.SQL.Kind(backend.Column{Type: c.Type})}
 	}), "NULL")
 }

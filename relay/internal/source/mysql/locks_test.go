@@ -14,9 +14,9 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -115,7 +115,7 @@ func c04(t *testing.T, v flavour, k kind, claim event.ClaimMode, lasting time.Du
 				col(f.l.cols.ID), f.l.table, f.l.plan.statusIndex, f.l.is.Sent))
 			if err == nil && len(rows) > 0 {
 				err = again(context.Background(), func() error {
-					statement, _ := backend.For(outbox.MySQL).DeleteIDs(f.l.table, col(f.l.cols.ID), rows, f.l.is.Sent)
+					statement, _ := mysqldialect.SQL.DeleteIDs(f.l.table, col(f.l.cols.ID), rows, f.l.is.Sent)
 					_, err := f.probe.db.ExecContext(context.Background(), statement)
 					return err
 				})

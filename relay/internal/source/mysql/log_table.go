@@ -14,10 +14,10 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -223,7 +223,7 @@ func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, query string
 // timeMicros reads a time column as the stores do.
 func (l *logLayout) timeMicros(name string) string {
 	c, _ := l.catalog.column(name)
-	dialect := backend.For(outbox.MySQL)
+	dialect := mysqldialect.SQL
 	return dialect.EventMicros(backend.Ref{Expr: col(name), Kind: dialect.Kind(c.Column)})
 }
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
@@ -230,7 +230,7 @@ func (l *layout) otherSets() []string {
 		a.set(l.cols.Status, "IF(%s AND %s, %s, %s)", released, l.FailedBeforeClaim(was, false), quote(l.Values.Failed), l.wordOf("d.state"))
 	}
 	count, _ := l.catalog.column(l.cols.RetryCount)
-	a.set(count.Name, "%s", backend.For(outbox.MySQL).FitInteger(backend.Ref{Column: count.Column}, l.attempts(was)+" + d.attempt"))
+	a.set(count.Name, "%s", mysqldialect.SQL.FitInteger(backend.Ref{Column: count.Column}, l.attempts(was)+" + d.attempt"))
 	rest := "NULL"
 	if !l.NullableRetryTime {
 		rest = was(l.cols.NextRetryAt)

@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 )
 
 // Server implements db.Backend.
@@ -17,7 +17,7 @@ func (s *tableDriver) Server() position.Server { return originServer{s} }
 type originServer struct{ s *tableDriver }
 
 func (o originServer) Origin(ctx context.Context) (origin position.Origin, err error) {
-	name, galera, cluster, err := backend.MySQLServer(ctx, o.s.db)
+	name, galera, cluster, err := mysqldialect.Server(ctx, o.s.db)
 	if err != nil {
 		return origin, err
 	}

@@ -7,8 +7,8 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 )
 
 // followPrimary sends the connections of c to the writable one of the hosts.
@@ -58,7 +58,7 @@ func askServer(ctx context.Context, c *driver.Config) (server primary.Server, er
 		return server, err
 	}
 	defer db.Close()
-	if server.ID, _, _, err = backend.MySQLServer(ctx, db); err == nil {
+	if server.ID, _, _, err = mysqldialect.Server(ctx, db); err == nil {
 		err = db.QueryRowContext(ctx, "SELECT NOT "+demoted).Scan(&server.Writable)
 	}
 	return server, err

@@ -12,9 +12,8 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
-	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
 )
 
@@ -251,4 +250,4 @@ func grantee(user string) string {
 }
 
 // quote writes a text literal; sessions have backslash escapes on.
-func quote(s string) string { return backend.For(outbox.MySQL).Literal(s) }
+func quote(s string) string { return mysqldialect.SQL.Literal(s) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -156,7 +157,7 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 // hit locks the rows and names those that are as read. (MySQL does not lock through a JSON table.)
 func (m *marking) hit(ctx context.Context, tx *sql.Tx) (map[event.RowID]struct{}, error) {
 	l := m.layout
-	lock := l.selectIDs(table.RowsOf(m.outs)) + " AND " + backend.BeyondIndex(col(l.cols.Payload)) + " FOR UPDATE"
+	lock := l.selectIDs(table.RowsOf(m.outs)) + " AND " + mysqldialect.BeyondIndex(col(l.cols.Payload)) + " FOR UPDATE"
 	if _, err := backend.RowIDs(ctx, tx, lock); err != nil {
 		return nil, err
 	}

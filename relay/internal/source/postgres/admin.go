@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
@@ -31,7 +31,7 @@ func (s *tableDriver) counts(ctx context.Context, a *sqlstore.Admin, bound int) 
 // SQL implements table.Driver.
 func (s *tableDriver) SQL() *sqlstore.Admin {
 	return &sqlstore.Admin{
-		Engine: "postgres", Dialect: sqlstore.Dialect{Param: backend.For(outbox.Postgres).Param},
+		Engine: "postgres", Dialect: sqlstore.Dialect{Param: pgdialect.SQL.Param},
 		Query: func(ctx context.Context, query string, args ...any) (out []backend.Row, err error) {
 			err = s.db.tx(ctx, stmt{sql: query, args: args, read: func(rows pgx.Rows) (err error) {
 				out, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (backend.Row, error) {

@@ -14,11 +14,12 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 )
 
 func (s *tableDriver) Catalog() backend.Catalog {
 	l := s.layout
-	out := backend.Catalog{Engine: outbox.Postgres, Table: l.table, User: quote(l.catalog.user), Zone: l.zone, Charset: l.catalog.charset, Indexes: l.catalog.indexes}
+	out := backend.Catalog{Engine: outbox.Postgres, Table: l.table, User: quote(l.catalog.user), Zone: l.zone, Dialect: pgdialect.For(l.zone, l.catalog.charset), Indexes: l.catalog.indexes}
 	for _, c := range l.catalog.columns {
 		out.Columns = append(out.Columns, backend.Column{Name: c.name, Type: c.kind, FullType: c.sqlType, Nullable: !c.notNull, MaxChars: c.maxChars(),
 			Default: c.fallback, Generated: c.identity != "" || c.fallback != "", CachedSequence: c.cachedSequence(),

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 )
 
@@ -107,7 +108,7 @@ func (c *catalog) replaced() string {
 func quote(name string) string { return outbox.Postgres.QuoteIdent(name) }
 
 // lit quotes a text as an SQL literal.
-func lit(s string) string { return backend.For(outbox.Postgres).Literal(s) }
+func lit(s string) string { return pgdialect.SQL.Literal(s) }
 
 // readCatalog finds the table and reads all that matters of it. privileges are those that the caller needs on it.
 func readCatalog(ctx context.Context, conn *pgx.Conn, name string, privileges ...string) (*catalog, error) {

@@ -9,11 +9,12 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/sqlite/sqlitedialect"
 )
 
 func (s *tableDriver) Catalog() backend.Catalog {
 	l := s.layout()
-	out := backend.Catalog{Engine: outbox.SQLite, Table: l.table, Notices: s.notices, RowIDs: l.catalog.rowIDs, Columns: slices.Clone(l.catalog.columns)}
+	out := backend.Catalog{Engine: outbox.SQLite, Dialect: sqlitedialect.SQL, Table: l.table, Notices: s.notices, RowIDs: l.catalog.rowIDs, Columns: slices.Clone(l.catalog.columns)}
 	for _, c := range out.Columns {
 		if c.Generated { // SQLite lists no index for rowid.
 			out.Indexes = append(out.Indexes, backend.Index{Columns: []string{c.Name}, Unique: true})
@@ -59,7 +60,7 @@ func (*tableDriver) Denied(error) bool                 { return false }
 func (*tableDriver) CheckServer(context.Context) error { return nil }
 func (*tableDriver) Ready(context.Context, bool) error { return nil }
 
-func (*tableDriver) Literal(text string) string { return backend.For(outbox.SQLite).Literal(text) }
+func (*tableDriver) Literal(text string) string { return sqlitedialect.SQL.Literal(text) }
 
 // AwaitStandby implements db.Backend. A file has no standby.
 func (*tableDriver) AwaitStandby(context.Context) error { return nil }

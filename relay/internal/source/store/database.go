@@ -12,9 +12,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
-	"github.com/postrider/postrider/relay/internal/retention/partition"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/db/dialects"
+	"github.com/postrider/postrider/relay/internal/source/db/partition"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/postgres"
 )
@@ -91,8 +92,11 @@ func OpenPartitions(ctx context.Context, cfg *config.Config) (*partition.Table, 
 	if err != nil {
 		return nil, err
 	}
-	return partition.Open(ctx, pool, db.EngineOf(cfg.StoreURL()), cfg.Table().Name)
+	return partition.Open(ctx, pool, drivers.Partitions(db.EngineOf(cfg.StoreURL())), cfg.Table().Name)
 }
 
 // Dialect returns the SQL of the configured database.
-func Dialect(cfg *config.Config) db.Dialect { return db.For(db.EngineOf(cfg.StoreURL())) }
+func Dialect(cfg *config.Config) db.Dialect { return DialectOf(cfg.StoreURL()) }
+
+// DialectOf returns the SQL of the database at a URL.
+func DialectOf(url string) db.Dialect { return dialects.For(db.EngineOf(url)) }

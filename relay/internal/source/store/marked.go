@@ -7,8 +7,8 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/retention/partition"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/source/db/partition"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
-	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/dialects"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -30,7 +30,7 @@ type SchemaPlan struct {
 func PlanSchema(cfg *config.Config, d outbox.Dialect, partitioned bool, only []schema.Part) (p SchemaPlan, err error) {
 	switch table := cfg.Table(); {
 	case slices.Contains(only, schema.Inbox):
-	case cfg.LogOnly() && db.For(d).Parking() == nil:
+	case cfg.LogOnly() && dialects.For(d).Parking() == nil:
 		return p, Tail.refusal()
 	case cfg.LogOnly() && partitioned:
 		return p, Partition.refusal()

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 )
 
 // Tenant is a schema or database that matches a pattern.
@@ -77,7 +78,7 @@ func selector(d config.Discover) func(name string) bool {
 }
 
 // AbandonedSlots returns the replication slots that dropped outbox tables have left in a database.
-func AbandonedSlots(ctx context.Context, url string) ([]db.Slot, error) {
+func AbandonedSlots(ctx context.Context, url string) ([]pgdialect.Slot, error) {
 	if db.EngineOf(url) != outbox.Postgres {
 		return nil, nil
 	}
@@ -86,7 +87,7 @@ func AbandonedSlots(ctx context.Context, url string) ([]db.Slot, error) {
 		return nil, err
 	}
 	defer pool.Close()
-	return db.AbandonedSlots(ctx, db.Querier(pool, context.WithCancel))
+	return pgdialect.AbandonedSlots(ctx, db.Querier(pool, context.WithCancel))
 }
 
 // wildcards matches any of the patterns. It also accepts SQL's %.

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/dialects"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -66,7 +67,7 @@ func CompanionName(d outbox.Dialect, table string) string {
 
 // CompanionDDL returns the statement that creates the companion of an outbox table.
 func CompanionDDL(d outbox.Dialect, table string) string {
-	return fmt.Sprintf(companionDDL, CompanionName(d, table), db.For(d).KeyType(), db.For(d).TableOptions())
+	return fmt.Sprintf(companionDDL, CompanionName(d, table), dialects.For(d).KeyType(), dialects.For(d).TableOptions())
 }
 
 // findCompanion sets hasCompanion without causing an error in the server's log.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -57,7 +58,7 @@ func (s *Store) update(rows []event.RowID, sets assignments, condition string) s
 func (s *Store) delete(rows []event.RowID, condition string) string {
 	condition = unindexed(condition)
 	if payload := s.m.InputsOf(mapping.Payload); s.idIndex != "" && len(payload) > 0 {
-		condition += " AND " + db.BeyondIndex(s.col(s.m.Inputs[payload[0]]))
+		condition += " AND " + mysqldialect.BeyondIndex(s.col(s.m.Inputs[payload[0]]))
 	}
 	return fmt.Sprintf("%s WHERE %s AND %s", s.sql.Delete(s.Table, s.idIndex), s.rowsIn(rows), condition)
 }

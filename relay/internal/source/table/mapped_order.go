@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -86,8 +87,8 @@ func (s *Store) orderAdvice(ctx context.Context) (advice db.OrderAdvice, err err
 			advice.Counter = c.Name
 		}
 	}
-	if advice.Catalog, advice.Engine = s.catalog(), s.Engine; s.Engine == outbox.Postgres {
-		_, advice.Partitioned, err = s.scalar(ctx, db.PartitionedQuery(s.Table))
+	if advice.Catalog, advice.Dialect = s.catalog(), s.sql; s.Engine == outbox.Postgres {
+		_, advice.Partitioned, err = s.scalar(ctx, pgdialect.PartitionedQuery(s.Table))
 	}
 	return advice, err
 }

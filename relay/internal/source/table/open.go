@@ -128,7 +128,7 @@ func newStore(ctx context.Context, connect Connect, o event.StoreOptions) (*Stor
 	}
 	catalog := driver.Catalog()
 	s := &Store{
-		dialect: dialect{Catalog: catalog, sql: catalog.Dialect(), formats: map[string]*db.TimeFormat{}},
+		dialect: dialect{Catalog: catalog, sql: catalog.Dialect, formats: map[string]*db.TimeFormat{}},
 		db:      driver, options: o, rule: mapping.ScheduleRule(o.Table), states: o.Table.States, companion: CompanionName(catalog.Engine, catalog.Table),
 		lanes: newLanes(o), claims: &sqlstore.Claims{},
 	}

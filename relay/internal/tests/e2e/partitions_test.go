@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/retention/partition"
+	"github.com/postrider/postrider/relay/internal/source/db/partition"
+	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -207,7 +208,7 @@ func TestPartitions_RetryDuringTheCheckIsNotLost(t *testing.T) {
 			waiting = "SELECT count(*) > 0 FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'"
 		}
 		gate := r.holdTransaction("SELECT " + pause)
-		table, err := partition.Open(t.Context(), testdb.Open(t, r.url), dialectOfRig(r), r.table)
+		table, err := partition.Open(t.Context(), testdb.Open(t, r.url), drivers.Partitions(dialectOfRig(r)), r.table)
 		require.NoError(t, err)
 		t.Cleanup(table.Close)
 		done := make(chan error, 1)

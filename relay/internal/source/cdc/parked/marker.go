@@ -70,13 +70,13 @@ func (p Probe) HasRows(ctx context.Context, replays bool) (bool, error) {
 	return last != "" && (replays || !strings.HasPrefix(last, "-")), nil
 }
 
-// OutboxStorage returns the result of db.StorageQuery for the outbox table, or "" if that table is missing.
+// OutboxStorage returns the result of Dialect.StorageQuery for the outbox table, or "" if that table is missing.
 func (p Probe) OutboxStorage(ctx context.Context) (string, error) {
 	parts, err := outbox.SplitTable(p.Outbox)
 	if err != nil {
 		return "", err
 	}
-	rows, err := p.Query(ctx, db.StorageQuery(p.Dialect, parts))
+	rows, err := p.Query(ctx, p.Dialect.StorageQuery(parts))
 	if len(rows) == 0 {
 		return "", err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/dialects"
 )
 
 // Table is the parked table of one outbox table.
@@ -30,7 +31,7 @@ type Table struct {
 // New takes ownership of connections to the database of the outbox table that o describes, which must have a change
 // log. The companion tables need not exist.
 func New(pool *sql.DB, o event.StoreOptions) *Table {
-	d := db.For(db.EngineOf(o.URL))
+	d := dialects.For(db.EngineOf(o.URL))
 	pool.SetConnMaxIdleTime(5 * time.Second) // below the idle timeout that begin sets
 	return &Table{db: pool, dialect: d, options: o, events: quoted(d, o.Table.Name, eventsSuffix), state: quoted(d, o.Table.Name, stateSuffix)}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/dialects"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -38,7 +40,7 @@ func quoted(d db.Dialect, table, suffix string) string {
 func Mapping(table string) event.Table {
 	own := mapping.Presets["postrider"]
 	return event.Table{
-		Name: quoted(db.For(outbox.Postgres), table, eventsSuffix), TimeZone: "UTC", AfterSend: "mark",
+		Name: quoted(pgdialect.SQL, table, eventsSuffix), TimeZone: "UTC", AfterSend: "mark",
 		Columns: own.Columns, States: own.States,
 	}
 }
@@ -88,7 +90,7 @@ func statements(d db.Dialect, table string) []string {
 // Print returns the SQL that creates the companion tables of an outbox table.
 func Print(d outbox.Dialect, table string) string {
 	return "-- For relay.after_send: leave. Events that wait to be sent or repaired, and the last batch that was parked.\n" +
-		strings.Join(statements(db.For(d), table), ";\n\n") + ";\n"
+		strings.Join(statements(dialects.For(d), table), ";\n\n") + ";\n"
 }
 
 // Missing lists the companion tables that do not exist.
@@ -197,7 +199,7 @@ func (t *Table) grants(ctx context.Context) string {
 
 // Remedies returns what a relay needs of the parked tables, for a user who cannot find out what it has.
 func Remedies(hidden *db.HiddenError, table string) string {
-	d := db.For(hidden.Engine)
+	d := dialects.For(hidden.Engine)
 	return "unless the parked tables exist, " + db.ApplyAsAdministrator + "\n" +
 		"for a relay: " + hidden.Grant(eventsPrivileges, quoted(d, table, eventsSuffix)) + "\n" + hidden.Grant(statePrivileges, quoted(d, table, stateSuffix))
 }

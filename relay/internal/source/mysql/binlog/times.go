@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
-	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -87,7 +87,7 @@ func (d *decoder) inZone(ctx context.Context, c *column, wall time.Time) (_ time
 // ask returns microseconds since 1970, or 0 if the server reads no time in the text.
 func (d *decoder) ask(ctx context.Context, c *column, text string) (int64, error) {
 	var micros sql.NullInt64
-	if err := d.log.table.DB.QueryRowContext(ctx, "SELECT "+db.MySQLMicros("?"), text).Scan(&micros); err != nil {
+	if err := d.log.table.DB.QueryRowContext(ctx, "SELECT "+mysqldialect.Micros("?"), text).Scan(&micros); err != nil {
 		return 0, fmt.Errorf("convert column %q to UTC: %w", c.name, err)
 	}
 	return micros.Int64, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 )
 
@@ -209,8 +210,8 @@ func (l *walLog) preparePublication(ctx context.Context, t *pgtable.Table, s *st
 // warnOfPatroni tells the operator of a new slot how to keep it. An ordinary role cannot see whether that has been done.
 func (l *walLog) warnOfPatroni(ctx context.Context) {
 	var entry *string
-	if err := l.query(ctx, "SELECT "+db.PatroniEntry, nil, &entry); err == nil && entry != nil {
-		l.options.Logger.Warn(db.PatroniRisk, "fix", "unless you already have, "+db.PatroniFix+*entry)
+	if err := l.query(ctx, "SELECT "+pgdialect.PatroniEntry, nil, &entry); err == nil && entry != nil {
+		l.options.Logger.Warn(pgdialect.PatroniRisk, "fix", "unless you already have, "+pgdialect.PatroniFix+*entry)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
+	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
@@ -63,7 +64,7 @@ SELECT ` + pgconnect.Incarnation + `, coalesce(r.oid::text || '.' || p.xmin::tex
 	coalesce((SELECT min(prrelid::regclass::text) FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid IS DISTINCT FROM t.oid), ''),
 	s.slot_name IS NOT NULL, coalesce(s.wal_status = 'lost' OR to_jsonb(s)->>'invalidation_reason' IS NOT NULL, false),
 	coalesce(s.active_pid, 0), coalesce(s.confirmed_flush_lsn, '0/0')::text, coalesce(s.restart_lsn, '0/0')::text,
-	current_setting('synchronous_standby_names') <> '', coalesce(to_jsonb(s)->>'failover', ''), ` + db.AbsentStandbySlots + `
+	current_setting('synchronous_standby_names') <> '', coalesce(to_jsonb(s)->>'failover', ''), ` + pgdialect.AbsentStandbySlots + `
 FROM pg_roles u
 LEFT JOIN pg_class t ON t.oid = to_regclass($1::text)
 LEFT JOIN pg_publication p ON p.pubname = $2::text

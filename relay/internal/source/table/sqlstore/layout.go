@@ -8,6 +8,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/dialects"
 )
 
 // Layout is how a table identifies its rows and stores their fields and states. Conditions refer to Dialect.Table.
@@ -54,7 +55,7 @@ func (a *Admin) OrderedByTime() bool { return !a.isPlain() && a.Mapped.Shape().B
 func (a *Admin) isPlain() bool { return a.Mapped == nil }
 
 // DB returns the SQL of the table's database.
-func (a *Admin) DB() db.Dialect { return db.For(outbox.Dialect(a.Engine)) }
+func (a *Admin) DB() db.Dialect { return dialects.For(outbox.Dialect(a.Engine)) }
 
 // Shape says how rows are identified and ordered.
 type Shape struct {

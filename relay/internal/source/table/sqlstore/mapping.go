@@ -7,6 +7,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/dialects"
 )
 
 func tableUsage(table, reason, fix string) error {
@@ -40,5 +41,5 @@ func TagExpr(engine outbox.Dialect, c *event.Columns, claim event.ClaimMode, ref
 			columns = append(columns, ref(name))
 		}
 	}
-	return db.For(engine).Digest(columns)
+	return dialects.For(engine).Digest(columns)
 }

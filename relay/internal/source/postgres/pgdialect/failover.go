@@ -1,10 +1,12 @@
-package db
+package pgdialect
 
 import (
 	"cmp"
 	"context"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // AbsentStandbySlots is the expression for the slots that PostgreSQL's failover slots wait for in vain; it may be empty.
@@ -25,7 +27,7 @@ const ourSlots = `FROM pg_replication_slots s WHERE database = current_database(
 
 const standbySettings = "sync_replication_slots = on, hot_standby_feedback = on, primary_slot_name, and dbname in primary_conninfo"
 
-func (p postgres) Failover(ctx context.Context, query Query, hosts []Standby, position bool) (problems []Problem, notes []string, err error) {
+func (p postgres) Failover(ctx context.Context, query db.Query, hosts []db.Standby, position bool) (problems []db.Problem, notes []string, err error) {
 	rows, err := query(ctx, primaryQuery)
 	if err != nil {
 		return nil, nil, err
@@ -35,9 +37,9 @@ func (p postgres) Failover(ctx context.Context, query Query, hosts []Standby, po
 	if synchronous+physical+awaited == "" && r.Int(7) == 0 && len(hosts) == 0 {
 		return nil, nil, nil
 	}
-	add := func(evidence, fix string) { problems = append(problems, Problem{evidence, fix}) }
+	add := func(evidence, fix string) { problems = append(problems, db.Problem{evidence, fix}) }
 	if synchronous == "" {
-		notes = append(notes, asynchronous+"; to prevent that, set synchronous_standby_names")
+		notes = append(notes, db.Asynchronous+"; to prevent that, set synchronous_standby_names")
 	} else if commit == "off" || commit == "local" {
 		add("synchronous_commit is "+commit+", so commits do not wait for the synchronous standby", "for the relay and for every service that writes events, set synchronous_commit = on")
 	}
@@ -100,7 +102,7 @@ func dropStaleSlot(slot string) string {
 	return "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '" + slot + "' AND NOT synced AND pg_is_in_recovery()"
 }
 
-func inspectStandby(ctx context.Context, s Standby, slots []string) (problems []Problem, standby bool, err error) {
+func inspectStandby(ctx context.Context, s db.Standby, slots []string) (problems []db.Problem, standby bool, err error) {
 	rows, err := s.Query(ctx, `SELECT current_setting('sync_replication_slots'), current_setting('hot_standby_feedback'), current_setting('primary_slot_name'),
 		(SELECT string_agg(slot_name, ' ') `+ourSlots+` AND synced AND NOT temporary AND invalidation_reason IS NULL),
 		(SELECT string_agg(slot_name, ' ') `+ourSlots+` AND NOT synced) WHERE pg_is_in_recovery()`)
@@ -110,17 +112,17 @@ func inspectStandby(ctx context.Context, s Standby, slots []string) (problems []
 	r := rows[0]
 	for i, name := range []string{"sync_replication_slots", "hot_standby_feedback"} {
 		if r[i].String != "on" {
-			problems = append(problems, Problem{name + " is off on standby " + s.Host, "there: ALTER SYSTEM SET " + name + " = on; SELECT pg_reload_conf()"})
+			problems = append(problems, db.Problem{name + " is off on standby " + s.Host, "there: ALTER SYSTEM SET " + name + " = on; SELECT pg_reload_conf()"})
 		}
 	}
 	if r[2].String == "" {
-		problems = append(problems, Problem{"primary_slot_name is empty on standby " + s.Host, "create a physical slot on the primary, and name it in that setting"})
+		problems = append(problems, db.Problem{"primary_slot_name is empty on standby " + s.Host, "create a physical slot on the primary, and name it in that setting"})
 	}
 	for _, slot := range slots {
 		if slices.Contains(strings.Fields(r[4].String), slot) {
-			problems = append(problems, Problem{"standby " + s.Host + " still has slot " + slot + " from when it was the primary" + staleSlotEffect, "there: " + dropStaleSlot(slot)})
+			problems = append(problems, db.Problem{"standby " + s.Host + " still has slot " + slot + " from when it was the primary" + staleSlotEffect, "there: " + dropStaleSlot(slot)})
 		} else if len(problems) == 0 && !slices.Contains(strings.Fields(r[3].String), slot) {
-			problems = append(problems, Problem{"standby " + s.Host + " has no usable copy of slot " + slot + " yet",
+			problems = append(problems, db.Problem{"standby " + s.Host + " has no usable copy of slot " + slot + " yet",
 				"keep a relay running, and check again in a minute\nif it stays so, add dbname to the standby's primary_conninfo, and see its log"})
 		}
 	}

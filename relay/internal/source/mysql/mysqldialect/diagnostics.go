@@ -1,4 +1,4 @@
-package db
+package mysqldialect
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // In mysqlTransactions, trx_started is in the server's system time zone, whatever the session's is.
@@ -14,19 +15,19 @@ const mysqlTransactions = `SELECT CONCAT('session ', p.id, ' of user ', p.user) 
 		CONCAT('have its owner end it', CHAR(10 USING utf8mb4), 'or, if it is still open and its work may be lost, roll it back: KILL ', p.id) AS fix
 	FROM information_schema.innodb_trx JOIN information_schema.processlist p ON p.id = trx_mysql_thread_id WHERE p.db = DATABASE()`
 
-func (mysql) OpenTransactions(ctx context.Context, query Query, age time.Duration) ([]Problem, string, error) {
+func (mysql) OpenTransactions(ctx context.Context, query db.Query, age time.Duration) ([]db.Problem, string, error) {
 	const accessDenied, cannotConvertString = 1227, 3854
-	found, err := oldestTransactions(ctx, query, mysqlTransactions, age)
+	found, err := db.OldestTransactions(ctx, query, mysqlTransactions, age)
 	switch {
-	case IsMySQLError(err, accessDenied):
+	case db.IsMySQLError(err, accessDenied):
 		return nil, "needs the PROCESS privilege", nil
-	case IsMySQLError(err, cannotConvertString): // The error quotes another session's statement, which may hold a payload.
+	case db.IsMySQLError(err, cannotConvertString): // The error quotes another session's statement, which may hold a payload.
 		return nil, "MySQL cannot list sessions while one runs a statement with an emoji or binary data; run doctor again", nil
 	}
 	return found, "", err
 }
 
-func (m mysql) HiddenCascades(ctx context.Context, query Query, table, user string) string {
+func (m mysql) HiddenCascades(ctx context.Context, query db.Query, table, user string) string {
 	parts, err := outbox.SplitTable(table)
 	if err != nil {
 		return ""
@@ -34,7 +35,7 @@ func (m mysql) HiddenCascades(ctx context.Context, query Query, table, user stri
 	// Only a user with a privilege on all the tables that it could be is told that a table does not exist.
 	sees := func(database string) bool {
 		_, err := query(ctx, "SHOW CREATE TABLE "+database+".`postrider probe`")
-		return !Denied(err)
+		return !db.Denied(err)
 	}
 	switch database := m.Quote(parts[0]); {
 	case !sees(database):
@@ -48,8 +49,8 @@ func (m mysql) HiddenCascades(ctx context.Context, query Query, table, user stri
 
 func (mysql) Explain() string { return "EXPLAIN FORMAT=JSON" }
 
-func (mysql) Inbox() InboxQueries {
-	return InboxQueries{
+func (mysql) Inbox() db.InboxQueries {
+	return db.InboxQueries{
 		Tables: "SELECT count(*) FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name IN ('inbox_events', 'inbox_horizon')",
 		UniqueKeys: `SELECT count(*) FROM information_schema.statistics
 			WHERE table_schema = DATABASE() AND table_name = 'inbox_events' AND non_unique = 0 AND column_name = 'event_id'`,

@@ -1,9 +1,11 @@
-package db
+package pgdialect
 
 import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // postgresTransactions leaves out statement texts, which can hold payloads. By the time a fix is run, a pooled session may
@@ -19,18 +21,18 @@ const postgresTransactions = `SELECT format('session %s of user %I (%s)', pid, u
 		'have its transaction manager resolve it; ending it by hand can contradict the outcome in other databases'
 	FROM pg_prepared_xacts WHERE database = current_database()`
 
-func (postgres) OpenTransactions(ctx context.Context, query Query, age time.Duration) (found []Problem, hidden string, err error) {
+func (postgres) OpenTransactions(ctx context.Context, query db.Query, age time.Duration) (found []db.Problem, hidden string, err error) {
 	restricted, err := query(ctx, "SELECT 1 WHERE NOT pg_has_role('pg_read_all_stats', 'usage')")
 	if err != nil {
 		return nil, "", err
 	} else if len(restricted) > 0 {
 		hidden = "seeing other users' transactions needs the role pg_read_all_stats"
 	}
-	found, err = oldestTransactions(ctx, query, postgresTransactions, age)
+	found, err = db.OldestTransactions(ctx, query, postgresTransactions, age)
 	return found, hidden, err
 }
 
-func (postgres) UnreadSlots(ctx context.Context, query Query, maxBytes int64, ours bool) (found []Problem, err error) {
+func (postgres) UnreadSlots(ctx context.Context, query db.Query, maxBytes int64, ours bool) (found []db.Problem, err error) {
 	// The WAL functions may be unavailable on a server that has no use for slots.
 	if idle, err := query(ctx, "SELECT 1 FROM pg_replication_slots WHERE NOT active AND NOT temporary"); len(idle) == 0 {
 		return nil, err
@@ -39,21 +41,21 @@ func (postgres) UnreadSlots(ctx context.Context, query Query, maxBytes int64, ou
 		WHERE NOT active AND NOT temporary AND (bytes > %d OR bytes >= 0 AND %t AND database = current_database() AND starts_with(slot_name, 'postrider_'))
 		ORDER BY 1`, maxBytes, ours))
 	for _, r := range rows {
-		found = append(found, Problem{fmt.Sprintf("slot %s has no reader and retains %s", r[0].String, r[1].String),
+		found = append(found, db.Problem{fmt.Sprintf("slot %s has no reader and retains %s", r[0].String, r[1].String),
 			"start the relay or replica that uses it\nor, if that reader is gone for good, since it could never catch up: SELECT pg_drop_replication_slot('" + r[0].String + "')"})
 	}
 	return found, err
 }
 
 // IDRange also looks at the sequence, which stays 32-bit when a serial column is changed to bigint.
-func (p postgres) IDRange(ctx context.Context, query Query, table, column string) (found []Problem, err error) {
+func (p postgres) IDRange(ctx context.Context, query db.Query, table, column string) (found []db.Problem, err error) {
 	rows, err := query(ctx, fmt.Sprintf(`SELECT seqrelid::regclass::text, used::text, most::text
 		FROM pg_sequence, pg_attribute, (SELECT max(%s) AS used FROM %s) u,
 			least(seqmax, CASE attlen WHEN 2 THEN 32767 WHEN 4 THEN 2147483647 END) most
 		WHERE seqrelid = pg_get_serial_sequence($1::text, $2::text)::regclass AND attrelid = $1::text::regclass AND attname = $2::text AND used > most * 0.75`,
 		p.Quote(column), table), table, column)
 	for _, r := range rows {
-		found = append(found, Problem{fmt.Sprintf("the newest id is %s and the limit is %s", r[1].String, r[2].String),
+		found = append(found, db.Problem{fmt.Sprintf("the newest id is %s and the limit is %s", r[1].String, r[2].String),
 			fmt.Sprintf("in a maintenance window, since it may rewrite the table: ALTER TABLE %s ALTER %s TYPE bigint\nALTER SEQUENCE %s AS bigint NO MAXVALUE", table, p.Quote(column), r[0].String)})
 	}
 	return found, err
@@ -62,8 +64,8 @@ func (p postgres) IDRange(ctx context.Context, query Query, table, column string
 func (postgres) Explain() string { return "EXPLAIN (FORMAT JSON)" }
 
 // Inbox has no order: BRIN cannot sort, and an unpruned table starts with its oldest rows.
-func (postgres) Inbox() InboxQueries {
-	return InboxQueries{
+func (postgres) Inbox() db.InboxQueries {
+	return db.InboxQueries{
 		Tables: "SELECT count(*) FROM unnest(ARRAY['inbox_events', 'inbox_horizon']) t WHERE has_table_privilege(to_regclass(t), 'SELECT')",
 		UniqueKeys: `SELECT count(*) FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey)
 			WHERE indrelid = 'inbox_events'::regclass AND indisunique AND indisvalid AND attname = 'event_id'`,

@@ -1,15 +1,17 @@
-package db
+package mysqldialect
 
 import (
 	"context"
 	"database/sql"
 	"fmt"
+
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
-// MySQLServer identifies the server, or the cluster if several of its nodes can take writes. A copy of a Galera node's disk keeps
+// Server identifies the server, or the cluster if several of its nodes can take writes. A copy of a Galera node's disk keeps
 // the cluster's id, so galera also gives its name.
-func MySQLServer(ctx context.Context, pool *sql.DB) (name, galera string, cluster bool, err error) {
-	rows, err := Select(ctx, pool, func(r *[2]sql.NullString) []any { return []any{&r[0], &r[1]} }, `SHOW GLOBAL VARIABLES
+func Server(ctx context.Context, pool *sql.DB) (name, galera string, cluster bool, err error) {
+	rows, err := db.Select(ctx, pool, func(r *[2]sql.NullString) []any { return []any{&r[0], &r[1]} }, `SHOW GLOBAL VARIABLES
 		WHERE Variable_name IN ('server_uuid', 'server_id', 'hostname', 'port', 'datadir', 'group_replication_group_name', 'wsrep_on', 'wsrep_cluster_name')`)
 	if err != nil {
 		return "", "", false, err

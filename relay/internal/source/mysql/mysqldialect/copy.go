@@ -1,4 +1,4 @@
-package db
+package mysqldialect
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 var (
@@ -13,15 +15,15 @@ var (
 	upperBound  = regexp.MustCompile(`VALUES LESS THAN \(?(\w+)`)
 )
 
-func (mysql) StoredColumns(ctx context.Context, query Query, table string) ([]StoredColumn, error) {
+func (mysql) StoredColumns(ctx context.Context, query db.Query, table string) ([]db.StoredColumn, error) {
 	// SHOW COLUMNS omits columns that the user may not read; SELECT * fails on them.
 	if _, err := query(ctx, "SELECT * FROM "+table+" LIMIT 0"); err != nil {
 		return nil, err
 	}
-	return storedColumns(query(ctx, "SHOW COLUMNS FROM "+table))
+	return db.StoredColumns(query(ctx, "SHOW COLUMNS FROM "+table))
 }
 
-func (m mysql) Export(c StoredColumn) (value, class string) {
+func (m mysql) Export(c db.StoredColumn) (value, class string) {
 	switch name := m.Quote(c.Name); {
 	case mysqlBinary.MatchString(c.Type):
 		return name, ""
@@ -36,25 +38,25 @@ func (m mysql) Export(c StoredColumn) (value, class string) {
 	}
 }
 
-func (mysql) Import(args *[]any, c StoredColumn, value *string, _ string) string {
+func (mysql) Import(args *[]any, c db.StoredColumn, value *string, _ string) string {
 	var class string
 	if mysqlBinary.MatchString(c.Type) {
 		class = "blob"
 	} else if strings.HasPrefix(c.Type, "bigint") { // a string may be compared as a double
 		class = "integer"
 	}
-	*args = append(*args, argument(value, class))
+	*args = append(*args, db.Argument(value, class))
 	return "?"
 }
 
 // Insert reads TIMESTAMP values in UTC. MariaDB executes the first comment and MySQL the second.
 func (mysql) Insert(table string, columns []string, rows [][]string) string {
 	return "/*M! SET STATEMENT time_zone = '+00:00' FOR */ INSERT /*+ SET_VAR(time_zone = '+00:00') */ INTO " +
-		table + " " + tuple(columns) + " VALUES " + Join(rows, ", ", tuple)
+		table + " " + db.Tuple(columns) + " VALUES " + db.Join(rows, ", ", db.Tuple)
 }
 
 // LacksPartition looks at the last range, since ranges have no lower bound.
-func (m mysql) LacksPartition(ctx context.Context, query Query, table, column string, id int64) (bool, error) {
+func (m mysql) LacksPartition(ctx context.Context, query db.Query, table, column string, id int64) (bool, error) {
 	rows, err := query(ctx, "SHOW CREATE TABLE "+table)
 	if err != nil {
 		return false, err

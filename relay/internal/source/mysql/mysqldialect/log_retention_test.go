@@ -1,4 +1,4 @@
-package db
+package mysqldialect
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 func TestLogRetention_ReadsTheSettingThatTheServerObeys(t *testing.T) {
@@ -22,21 +24,21 @@ func TestLogRetention_ReadsTheSettingThatTheServerObeys(t *testing.T) {
 		{basedir: rds, seconds: "60", hours: "168", note: "168 hours (binlog retention hours)"},
 		{basedir: rds, seconds: "2592000", hours: denied, note: "binlog retention hours is set, which this user cannot check"},
 	} {
-		row := func(values ...string) (r Row) {
-			r = make(Row, len(values))
+		row := func(values ...string) (r db.Row) {
+			r = make(db.Row, len(values))
 			for i, v := range values {
 				r[i].String, r[i].Valid = v, v != ""
 			}
 			return r
 		}
-		problems, notes, err := mysql{}.LogRetention(t.Context(), func(_ context.Context, query string, _ ...any) ([]Row, error) {
+		problems, notes, err := mysql{}.LogRetention(t.Context(), func(_ context.Context, query string, _ ...any) ([]db.Row, error) {
 			switch {
 			case strings.HasPrefix(query, "SHOW"):
-				return []Row{row("basedir", c.basedir), row("binlog_expire_logs_seconds", c.seconds), row("binlog_expire_logs_auto_purge", c.purge)}, nil
+				return []db.Row{row("basedir", c.basedir), row("binlog_expire_logs_seconds", c.seconds), row("binlog_expire_logs_auto_purge", c.purge)}, nil
 			case c.hours == denied:
 				return nil, errors.New("SELECT command denied")
 			}
-			return []Row{row(c.hours)}, nil
+			return []db.Row{row(c.hours)}, nil
 		})
 		require.NoError(t, err)
 		require.Equal(t, 1, len(problems)+len(notes), c)

@@ -15,21 +15,22 @@ import (
 const (
 	// DefaultWait is the initial value of Table.Wait.
 	DefaultWait = 3 * time.Second
-	// lockTimeout bounds a lock request that other sessions could queue behind.
-	lockTimeout  = 200 * time.Millisecond
+	// LockTimeout bounds a lock request that other sessions could queue behind.
+	LockTimeout  = 200 * time.Millisecond
 	lockAttempts = 3
 )
 
 // ErrBusy means that maintenance gave way to another session and can be repeated later.
 var ErrBusy = errors.New("busy")
 
+// These are kinds of ErrBusy.
 var (
-	errLockTimeout = fmt.Errorf("%w (lock timeout)", ErrBusy)
-	errMaintained  = fmt.Errorf("%w (another process is maintaining it)", ErrBusy)
+	ErrLockTimeout = fmt.Errorf("%w (lock timeout)", ErrBusy)
+	ErrMaintained  = fmt.Errorf("%w (another process is maintaining it)", ErrBusy)
 )
 
-// poll calls done until it returns true. It returns ErrBusy after t.Wait.
-func (t *Table) poll(ctx context.Context, done func() (bool, error)) error {
+// Poll calls done until it returns true. It returns ErrBusy after t.Wait.
+func (t *Table) Poll(ctx context.Context, done func() (bool, error)) error {
 	deadline := time.Now().Add(t.Wait)
 	for {
 		if ok, err := done(); ok || err != nil {
@@ -44,12 +45,12 @@ func (t *Table) poll(ctx context.Context, done func() (bool, error)) error {
 	}
 }
 
-// awaitTransactions waits, without a lock, until the transactions that a query lists now have ended.
+// AwaitTransactions waits, without a lock, until the transactions that a query lists now have ended.
 // The query returns a transaction key and a process id.
-func (t *Table) awaitTransactions(ctx context.Context, query string, args ...any) error {
+func (t *Table) AwaitTransactions(ctx context.Context, query string, args ...any) error {
 	var open map[string]int64
-	err := t.poll(ctx, func() (bool, error) {
-		rows, err := db.Querier(t.conn, context.WithCancel)(ctx, query, args...)
+	err := t.Poll(ctx, func() (bool, error) {
+		rows, err := db.Querier(t.Conn, context.WithCancel)(ctx, query, args...)
 		if err != nil {
 			return false, err
 		}
@@ -68,13 +69,13 @@ func (t *Table) awaitTransactions(ctx context.Context, query string, args ...any
 	return err
 }
 
-// retryLock repeats an attempt that ends in a lock timeout, and lets the queue drain in between.
-func retryLock(ctx context.Context, attempt func() error) error {
+// RetryLock repeats an attempt that ends in a lock timeout, and lets the queue drain in between.
+func RetryLock(ctx context.Context, attempt func() error) error {
 	for n := 1; ; n++ {
-		if err := attempt(); n == lockAttempts || !errors.Is(err, errLockTimeout) {
+		if err := attempt(); n == lockAttempts || !errors.Is(err, ErrLockTimeout) {
 			return err
 		}
-		if !task.Sleep(ctx, 2*lockTimeout) {
+		if !task.Sleep(ctx, 2*LockTimeout) {
 			return ctx.Err()
 		}
 	}

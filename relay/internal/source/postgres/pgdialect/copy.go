@@ -1,40 +1,42 @@
-package db
+package pgdialect
 
 import (
 	"context"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // StoredColumns omits the length from a type, because a cast to varchar(n) would truncate silently.
-func (postgres) StoredColumns(ctx context.Context, query Query, table string) ([]StoredColumn, error) {
-	return storedColumns(query(ctx, `SELECT attname::text, format_type(atttypid, -1), CASE WHEN NOT attnotnull THEN 'YES' END,
+func (postgres) StoredColumns(ctx context.Context, query db.Query, table string) ([]db.StoredColumn, error) {
+	return db.StoredColumns(query(ctx, `SELECT attname::text, format_type(atttypid, -1), CASE WHEN NOT attnotnull THEN 'YES' END,
 		CASE WHEN attgenerated <> '' THEN 'GENERATED' END
 		FROM pg_attribute WHERE attrelid = $1::text::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum`, table))
 }
 
-func (p postgres) Export(c StoredColumn) (value, class string) {
+func (p postgres) Export(c db.StoredColumn) (value, class string) {
 	if c.Type == "bytea" {
 		return p.Quote(c.Name), ""
 	}
 	return p.Quote(c.Name) + "::text", ""
 }
 
-func (p postgres) Import(args *[]any, c StoredColumn, value *string, _ string) string {
+func (p postgres) Import(args *[]any, c db.StoredColumn, value *string, _ string) string {
 	class, cast := "", "::text::"+c.Type
 	if c.Type == "bytea" {
 		class, cast = "blob", "::bytea"
 	}
-	*args = append(*args, argument(value, class))
+	*args = append(*args, db.Argument(value, class))
 	return p.Param(len(*args)) + cast
 }
 
 func (postgres) Insert(table string, columns []string, rows [][]string) string {
-	return "INSERT INTO " + table + " " + tuple(columns) + " OVERRIDING SYSTEM VALUE VALUES " + Join(rows, ", ", tuple)
+	return "INSERT INTO " + table + " " + db.Tuple(columns) + " OVERRIDING SYSTEM VALUE VALUES " + db.Join(rows, ", ", db.Tuple)
 }
 
-func (p postgres) ReserveID(ctx context.Context, query Query, exec Exec, table, column string, id int64) error {
+func (p postgres) ReserveID(ctx context.Context, query db.Query, exec db.Exec, table, column string, id int64) error {
 	rows, err := query(ctx, fmt.Sprintf(`SELECT coalesce(pg_get_serial_sequence($1::text, $2::text)::regclass::oid, (
 			SELECT min(s.seqrelid) FROM pg_attribute a JOIN pg_attrdef f ON (f.adrelid, f.adnum) = (a.attrelid, a.attnum)
 			JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid JOIN pg_sequence s ON s.seqrelid = d.refobjid
@@ -54,7 +56,7 @@ func (p postgres) ReserveID(ctx context.Context, query Query, exec Exec, table, 
 }
 
 // LacksPartition asks the planner, which then prunes every partition.
-func (p postgres) LacksPartition(ctx context.Context, query Query, table, column string, id int64) (bool, error) {
+func (p postgres) LacksPartition(ctx context.Context, query db.Query, table, column string, id int64) (bool, error) {
 	plan, err := query(ctx, fmt.Sprintf("EXPLAIN SELECT FROM %s WHERE %s = %d", table, p.Quote(column), id))
-	return slices.ContainsFunc(plan, func(line Row) bool { return strings.Contains(line[0].String, "One-Time Filter: false") }), err
+	return slices.ContainsFunc(plan, func(line db.Row) bool { return strings.Contains(line[0].String, "One-Time Filter: false") }), err
 }

@@ -53,7 +53,7 @@ type Kept struct {
 func (t *Table) Maintain(ctx context.Context, o Options) (Result, error) {
 	r := Result{DryRun: o.DryRun, Created: []string{}, Dropped: []Partition{}, Kept: []Kept{}}
 	if !o.DryRun {
-		release, err := t.exclude(ctx)
+		release, err := t.Exclude(ctx)
 		if err != nil {
 			return r, failure("table "+t.label, err)
 		}
@@ -67,7 +67,7 @@ func (t *Table) Maintain(ctx context.Context, o Options) (Result, error) {
 	active, err = t.rotate(ctx, all, active, o, &r)
 	err = failure("table "+t.label, err)
 	for _, p := range all {
-		if p.number() < active && o.Expired != "" && !errors.Is(err, ErrBusy) {
+		if p.Number() < active && o.Expired != "" && !errors.Is(err, ErrBusy) {
 			err = errors.Join(err, failure("partition "+p.Name, t.expire(ctx, p, o, &r)))
 		}
 	}
@@ -80,9 +80,9 @@ func (t *Table) rotate(ctx context.Context, all []Partition, active int64, o Opt
 	if i := slices.IndexFunc(all, func(p Partition) bool { return p.State == Active }); i >= 0 {
 		// Not created_at, which writers may backdate.
 		var due bool
-		err := t.conn.QueryRowContext(ctx, fmt.Sprintf("SELECT COALESCE("+t.micros+" - "+t.micros+" >= %d, FALSE)"+
+		err := t.Conn.QueryRowContext(ctx, fmt.Sprintf("SELECT COALESCE("+t.Micros+" - "+t.Micros+" >= %d, FALSE)"+
 			" FROM (SELECT sent_at, updated_at FROM %s ORDER BY id LIMIT 100) t",
-			t.now, "MIN(COALESCE(sent_at, updated_at))", o.Period.Microseconds(), all[i].source)).Scan(&due)
+			t.Now, "MIN(COALESCE(sent_at, updated_at))", o.Period.Microseconds(), all[i].Source)).Scan(&due)
 		if err != nil {
 			return active, err
 		}
@@ -90,22 +90,22 @@ func (t *Table) rotate(ctx context.Context, all []Partition, active int64, o Opt
 			next++
 		}
 	} else if i := slices.IndexFunc(all, func(p Partition) bool { return p.State == Spare }); i >= 0 {
-		next = all[i].number() // the counter was reset, as by TRUNCATE
+		next = all[i].Number() // the counter was reset, as by TRUNCATE
 	}
 	var create []int64
-	for n := max(next, all[len(all)-1].number()+1); n <= next+spares; n++ {
+	for n := max(next, all[len(all)-1].Number()+1); n <= next+spares; n++ {
 		create = append(create, n)
 	}
 	if !o.DryRun && (next != active || len(create) > 0) {
-		if err := t.advance(ctx, create, next); err != nil {
+		if err := t.Advance(ctx, create, next); err != nil {
 			return active, err
 		}
 	}
 	for _, n := range create {
-		r.Created = append(r.Created, t.name(n))
+		r.Created = append(r.Created, t.Name(n))
 	}
 	if next != active {
-		r.Activated = t.name(next)
+		r.Activated = t.Name(next)
 	}
 	return next, nil
 }
@@ -116,32 +116,32 @@ func (t *Table) expire(ctx context.Context, p Partition, o Options, r *Result) e
 	}
 	keep := func(reason string, overdue bool) error {
 		r.Kept = append(r.Kept, Kept{p, reason, overdue})
-		if p.sealed && !o.DryRun {
-			return t.reopen(ctx, p)
+		if p.Sealed && !o.DryRun {
+			return t.Reopen(ctx, p)
 		}
 		return nil
 	}
 	var rows int64
 	var err error
 	if p.State == Dropping {
-		o.Expired = settled // its age was checked before it was detached
+		o.Expired = Settled // its age was checked before it was detached
 	} else {
 		p.State = Closed
 		// Two index lookups spare most rounds a full scan.
-		_, err = t.countExpired(ctx, "(SELECT * FROM "+p.source+" ORDER BY id DESC LIMIT 1) t", o.Expired)
-		if errors.Is(err, errChanged) {
+		_, err = t.CountExpired(ctx, "(SELECT * FROM "+p.Source+" ORDER BY id DESC LIMIT 1) t", o.Expired)
+		if errors.Is(err, ErrChanged) {
 			return keep("its last event is unsettled or has not expired", false)
 		}
 		if err == nil {
-			_, err = t.countExpired(ctx, p.source+" t WHERE "+t.failed, o.Expired)
+			_, err = t.CountExpired(ctx, p.Source+" t WHERE "+t.Failed, o.Expired)
 		}
 	}
 	if err == nil && o.DryRun {
-		rows, err = t.countExpired(ctx, p.source+" t", o.Expired)
+		rows, err = t.CountExpired(ctx, p.Source+" t", o.Expired)
 	} else if err == nil {
-		rows, err = t.drop(ctx, p, o.Expired)
+		rows, err = t.Drop(ctx, p, o.Expired)
 	}
-	if errors.Is(err, errChanged) {
+	if errors.Is(err, ErrChanged) {
 		return keep("it holds unsent, dead or recently sent events", true)
 	}
 	if err == nil {
@@ -159,7 +159,7 @@ func failure(subject string, err error) error {
 		return fmt.Errorf("%s is %w", subject, err)
 	case db.SQLState(err) == "42501":
 		return fmt.Errorf("maintain %s: %w; connect as the table's owner, with CREATE on its schema", subject, err)
-	case mysqlError(err, 1044, 1142):
+	case db.IsMySQLError(err, 1044, 1142):
 		return fmt.Errorf("maintain %s: %w; grant ALTER, CREATE, INSERT, DROP and LOCK TABLES", subject, err)
 	}
 	return fmt.Errorf("maintain %s: %w", subject, err)

@@ -1,4 +1,4 @@
-package db
+package mysqldialect
 
 import (
 	"cmp"
@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // Failover reads each setting under the name that the server has for it.
-func (mysql) Failover(ctx context.Context, query Query, hosts []Standby, position bool) (problems []Problem, notes []string, err error) {
+func (mysql) Failover(ctx context.Context, query db.Query, hosts []db.Standby, position bool) (problems []db.Problem, notes []string, err error) {
 	values, names := map[string]string{}, map[string]string{}
 	for _, show := range []string{"VARIABLES", "STATUS"} {
 		rows, err := query(ctx, "SHOW GLOBAL "+show+" WHERE Variable_name LIKE 'rpl_semi_sync_master%' OR Variable_name LIKE 'rpl_semi_sync_source%'")
@@ -25,15 +27,15 @@ func (mysql) Failover(ctx context.Context, query Query, hosts []Standby, positio
 	case values["enabled"] != "ON" && len(hosts) == 0 && !hasReplicas(ctx, query):
 		return nil, nil, nil
 	case values["enabled"] != "ON":
-		notes = append(notes, asynchronous+"; to prevent that, use semi-synchronous replication")
+		notes = append(notes, db.Asynchronous+"; to prevent that, use semi-synchronous replication")
 	case values["status"] != "ON":
-		problems = append(problems, Problem{"semi-synchronous replication has fallen back to asynchronous (" + names["status"] + " is OFF)",
+		problems = append(problems, db.Problem{"semi-synchronous replication has fallen back to asynchronous (" + names["status"] + " is OFF)",
 			"reconnect the replica\nto keep commits waiting instead, raise " + names["timeout"]})
 	case timeout < uint64(time.Hour.Milliseconds()):
 		notes = append(notes, fmt.Sprintf("%s is %d: after that many milliseconds without a replica, replication is asynchronous", names["timeout"], timeout))
 	}
 	if values["enabled"] == "ON" && values["wait_point"] == "AFTER_COMMIT" {
-		problems = append(problems, Problem{names["wait_point"] + " is AFTER_COMMIT, so events are published before a replica has them",
+		problems = append(problems, db.Problem{names["wait_point"] + " is AFTER_COMMIT, so events are published before a replica has them",
 			"SET GLOBAL " + names["wait_point"] + " = AFTER_SYNC; -- also set it in the option file, and on the replicas"})
 	}
 	if !position {
@@ -47,7 +49,7 @@ func (mysql) Failover(ctx context.Context, query Query, hosts []Standby, positio
 		}
 		for _, r := range wrong {
 			want := cmp.Or(map[string]string{"binlog_format": "ROW", "binlog_row_image": "FULL", "binlog_row_metadata": "FULL"}[r[0].String], "ON")
-			problems = append(problems, Problem{fmt.Sprintf("%s is %s on %s, so the relay cannot resume there", r[0].String, r[1].String, host.Host),
+			problems = append(problems, db.Problem{fmt.Sprintf("%s is %s on %s, so the relay cannot resume there", r[0].String, r[1].String, host.Host),
 				fmt.Sprintf("set %s = %s in its option file, and restart it", r[0].String, want)})
 		}
 	}
@@ -60,7 +62,7 @@ func (mysql) Failover(ctx context.Context, query Query, hosts []Standby, positio
 }
 
 // hasReplicas is false if the user may not list them. Binlog readers such as the relay do not register.
-func hasReplicas(ctx context.Context, query Query) bool {
+func hasReplicas(ctx context.Context, query db.Query) bool {
 	rows, err := query(ctx, "SHOW REPLICAS")
 	if err != nil {
 		rows, _ = query(ctx, "SHOW SLAVE HOSTS")

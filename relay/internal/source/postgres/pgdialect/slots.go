@@ -1,8 +1,10 @@
-package db
+package pgdialect
 
 import (
 	"context"
 	"fmt"
+
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // Slot is a replication slot of Postrider's whose table no longer exists.
@@ -12,8 +14,8 @@ type Slot struct {
 }
 
 // Problem describes the slot for an operator.
-func (s Slot) Problem() Problem {
-	return Problem{fmt.Sprintf("replication slot %s retains %d MiB of WAL, and its outbox table was dropped", s.Name, s.RetainedBytes>>20),
+func (s Slot) Problem() db.Problem {
+	return db.Problem{fmt.Sprintf("replication slot %s retains %d MiB of WAL, and its outbox table was dropped", s.Name, s.RetainedBytes>>20),
 		"drop it, before it fills the disk: SELECT pg_drop_replication_slot('" + s.Name + "')"}
 }
 
@@ -21,7 +23,7 @@ func (s Slot) Problem() Problem {
 const retainedBytes = "pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END, restart_lsn)"
 
 // AbandonedSlots lists those of the current PostgreSQL database. A slot has the name of its publication.
-func AbandonedSlots(ctx context.Context, query Query) (slots []Slot, err error) {
+func AbandonedSlots(ctx context.Context, query db.Query) (slots []Slot, err error) {
 	rows, err := query(ctx, `SELECT slot_name::text, `+retainedBytes+`::bigint FROM pg_replication_slots
 		WHERE NOT active AND NOT temporary AND restart_lsn IS NOT NULL AND database = current_database() AND starts_with(slot_name, 'postrider_')
 			AND NOT EXISTS (SELECT FROM pg_publication p JOIN pg_publication_rel r ON r.prpubid = p.oid WHERE p.pubname = slot_name)
@@ -33,7 +35,7 @@ func AbandonedSlots(ctx context.Context, query Query) (slots []Slot, err error) 
 }
 
 // UnlimitedSlots returns nil if PostgreSQL limits the WAL that a slot retains.
-func UnlimitedSlots(ctx context.Context, query Query) (*Problem, error) {
+func UnlimitedSlots(ctx context.Context, query db.Query) (*db.Problem, error) {
 	if unlimited, err := query(ctx, "SELECT 1 WHERE current_setting('max_slot_wal_keep_size') = '-1'"); len(unlimited) == 0 {
 		return nil, err
 	}
@@ -43,7 +45,7 @@ func UnlimitedSlots(ctx context.Context, query Query) (*Problem, error) {
 	for _, slot := range slots {
 		gigabytes = max(gigabytes, slot.Int(0))
 	}
-	return &Problem{
+	return &db.Problem{
 		"max_slot_wal_keep_size is unlimited, so while the relays or Kafka are down, the slot of log-only mode retains WAL until the disk is full",
 		"choose a limit below the free disk space and above the WAL of your longest outage; any slot that exceeds it is lost, even a standby's\n" +
 			"a relay that has lost its slot stops until you resume it from the table, and unpublished events whose rows were deleted are gone\n" +
