@@ -17,7 +17,7 @@ kafka_network_prepare() {
     local dir=$INSTANCE_DIR/kafka-network
     mkdir -p "$dir/data"
     echo "${KAFKA_ROUND_TRIP:?set it to a duration, such as 1ms}" >"$dir/round-trip"
-    go -C "$DEV_DIR/../relay/bench" build -o "$dir/proxy" ./internal/proxy
+    go -C "$DEV_DIR/../relay/bench" build -o "$dir/proxy" ./proxy
 }
 
 kafka_network_exec() {

@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/duration"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 func doctorCommand(c *cli) *cobra.Command {
@@ -44,7 +44,7 @@ func checkDoctorFlags(o doctor.Options) error {
 	for i, id := range o.Ignore {
 		if o.Ignore[i] = strings.ToLower(strings.TrimSpace(id)); !slices.Contains(doctor.IDs(), o.Ignore[i]) {
 			err := &usageError{thing: "--ignore", reason: "unknown finding id", next: "use an id from the report, such as order.hot-key"}
-			if near := config.Nearest(id, doctor.IDs()); near != "" {
+			if near := spelling.Nearest(id, doctor.IDs()); near != "" {
 				err.next = "did you mean " + near + "?"
 			}
 			return err

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/text/advice"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 // The exit codes.
@@ -258,7 +259,7 @@ func nearestFlag(cmd *cobra.Command, name string) string {
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	cmd.InheritedFlags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	return config.Nearest(name, names)
+	return spelling.Nearest(name, names)
 }
 
 // args wraps one of cobra's argument checks so that its error is a usage error. It does not repeat

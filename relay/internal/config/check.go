@@ -82,7 +82,7 @@ func (c *checker) choice(path, value string, known []string) {
 	if last > 0 {
 		next = "use " + strings.Join(known[:last], ", ") + " or " + known[last]
 	}
-	if near := Nearest(value, known); near != "" && near != value {
+	if near := spelling.Nearest(value, known); near != "" && near != value {
 		next = "did you mean " + near + "?"
 	}
 	c.bad(path, show(value)+" is not recognized", next)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/record"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 // templates checks routes and the default topic.
@@ -75,7 +76,7 @@ func (c *checker) variable(path, name string) bool {
 			names = append([]string{"tenant"}, names...)
 		}
 		next := "use ${" + strings.Join(names, "}, ${") + "}"
-		if near := Nearest(name, names); near != "" {
+		if near := spelling.Nearest(name, names); near != "" {
 			next = "did you mean ${" + near + "}?"
 		}
 		c.bad(path, "unknown variable ${"+showKey(name)+"}", next)

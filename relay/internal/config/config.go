@@ -98,7 +98,7 @@ type Match struct {
 
 // Record says how a record looks.
 type Record struct {
-	Profile     string // one of the relay.Profile constants
+	Profile     string // one of the record.Profile constants
 	Envelope    record.Envelope
 	ContentType string // content-type header of events whose row names none
 	Headers     Headers

@@ -31,10 +31,9 @@ func TestUnusableConsumerSettingsAreRejected(t *testing.T) {
 	}
 }
 
-func TestOtherVariablesAboutConsumersStayIgnored(t *testing.T) {
+func TestOtherVariablesAboutConsumersAreRejected(t *testing.T) {
 	for _, variable := range []string{"=3", "_IMAGE=shop", "_GROUP=points"} {
-		loaded, err := loadConsumers(variable)
-		require.NoError(t, err, variable)
-		require.Empty(t, loaded.Consumers.Groups)
+		_, err := loadConsumers(variable)
+		require.ErrorContains(t, err, "POSTRIDER_CONSUMERS", variable)
 	}
 }

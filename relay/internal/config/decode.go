@@ -215,7 +215,7 @@ func nearestKey(path, key string, known []string) string {
 	if meant := keySynonyms[spelling.Plain(key)]; meant != "" {
 		return meant
 	}
-	if near := Nearest(key, known); near != "" {
+	if near := spelling.Nearest(key, known); near != "" {
 		return join(path, near)
 	}
 	for _, k := range allKeys {

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay/internal/text/reload"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 const environPrefix = "POSTRIDER_"
@@ -172,14 +173,14 @@ func (e *environment) unknown(name string, known map[string]key) {
 	rest := strings.TrimPrefix(name, environPrefix)
 	first, _, _ := strings.Cut(rest, "_")
 	var names []string
-	meant := Nearest(first, []string{"KAFKA"}) != "" || // Its properties are not among the keys.
+	meant := spelling.Nearest(first, []string{"KAFKA"}) != "" || // Its properties are not among the keys.
 		strings.Contains(e.values[name], "event_type") // Field rules must not be lost, whatever their name.
 	for _, variable := range slices.Sorted(maps.Keys(known)) {
 		if meant = meant || strings.HasPrefix(name, variable+"_"); known[variable].String() != "http.auth" { // close to HTTP_PORT
 			names = append(names, strings.TrimPrefix(variable, environPrefix))
 		}
 	}
-	switch near := Nearest(rest, names); {
+	switch near := spelling.Nearest(rest, names); {
 	case near != "":
 		e.bad(name, "", "unknown variable", "did you mean "+environPrefix+near+"?")
 	case meant:

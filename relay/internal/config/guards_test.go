@@ -68,7 +68,7 @@ func TestExpansionIsLimited(t *testing.T) {
 
 func TestVariablesOfOtherToolsAreIgnored(t *testing.T) {
 	t.Parallel()
-	for _, name := range strings.Fields("PROJECT_ID PROJECT_DIR PRODUCT_NAME TRACKING_ID TRADING_DESK SCHEMA SCHEMAS SCHEME SCHEMA_NAME SCHEMA_FILE DISCORD_KEY " +
+	for _, name := range strings.Fields("PROJECT_ID PROJECT_DIR PRODUCT_NAME TRACKING_ID TRADING_DESK SCHEMA SCHEMAS SCHEME SCHEMA_NAME SCHEMA_FILE DISCORD_TOKEN " +
 		"HOME VERSION IMAGE TAG URL HOST ENV") {
 		l, problems := load(t, "", config.Options{Environ: []string{"POSTRIDER_" + name + "=shop"}})
 		if assert.Empty(t, problems) {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 // TestKeys holds that every key is documented and has a variable of its own.
@@ -73,7 +75,7 @@ func TestNearest(t *testing.T) {
 		"bacth": "batch", "BATCH": "batch", "batchbytes": "batch_bytes", "batch-bytes": "batch_bytes", "poll.interval": "poll_interval",
 		"polinterval": "poll_interval", "nmae": "name", "urls": "url", "zebra": "", "ulr": "url", "uri2": "", strings.Repeat("batch", 20): "", "": "", "x": "",
 	} {
-		require.Equal(t, want, Nearest(name, names), name)
+		require.Equal(t, want, spelling.Nearest(name, names), name)
 	}
 }
 

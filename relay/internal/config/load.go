@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 // Flag is one key set on the command line.
@@ -260,7 +261,7 @@ func nearestPath(path string) string {
 	for i, k := range allKeys {
 		paths[i] = k.String()
 	}
-	if near := Nearest(path, paths); near != "" {
+	if near := spelling.Nearest(path, paths); near != "" {
 		return near
 	}
 	return nearestKey("", path[strings.LastIndex(path, ".")+1:], nil)

@@ -1,12 +1,5 @@
 package config
 
-import "github.com/postrider/postrider/relay/internal/text/spelling"
-
-// Nearest returns the candidate that is most like name, or "" when none is near: at most a third of
-// its letters, and no more than four, have to change. Case and the choice between "_", "-" and "."
-// do not count.
-func Nearest(name string, candidates []string) string { return spelling.Nearest(name, candidates) }
-
 // kafkaSynonyms and keySynonyms are other tools' names for our settings. They are only suggested.
 var (
 	kafkaSynonyms = map[string]string{

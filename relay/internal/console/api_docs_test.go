@@ -13,7 +13,7 @@ import (
 func TestManualListsExactlyTheAPIRoutes(t *testing.T) {
 	manual, err := os.ReadFile("../../../docs/reference/api.md")
 	require.NoError(t, err)
-	served := []string{"GET /api/v1/status"} // by package api
+	served := []string{"GET /api/v1/status"} // by package endpoints
 	for _, rt := range slices.Concat(routes, listRoutes) {
 		if strings.HasPrefix(rt.Pattern, "/api/") {
 			served = append(served, rt.Method+" "+rt.Pattern)

@@ -27,7 +27,7 @@ type markResult struct {
 	lost     []event.RowID             // as reported by the store
 	rejected map[event.RowID]rejection // to be retried, even if also lost
 	counted  []event.RowID             // their attempt is in the table: repeating the batch must not count it again
-	denied   bool                      // See markerr.RejectedError.Denied.
+	denied   bool                      // See event.RejectedError.Denied.
 }
 
 // isolation writes one batch of outcomes around the rows that the table rejects.

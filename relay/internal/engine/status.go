@@ -68,9 +68,7 @@ func (s *status) polled() {
 // query was made, and the database may be what holds up the takeover.
 func (s *status) pollSkipped() { s.update(func(t *event.Status) { t.LastPoll = time.Now() }) }
 
-func (s *status) marked() {
-	s.update(func(t *event.Status) { t.LastMark, t.DatabaseTrouble = time.Now(), "" })
-}
+func (s *status) marked() { s.update(func(t *event.Status) { t.DatabaseTrouble = "" }) }
 
 func (s *status) acked(now time.Time) {
 	s.attempts.Succeeded(attempts.Send)

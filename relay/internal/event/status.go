@@ -13,7 +13,6 @@ type Status struct {
 	LastTick    time.Time // last turn of the reading loop, whatever came of it
 	LastPoll    time.Time // last answer of the database to a read, or turn in which there was no lane to read
 	LastAck     time.Time // last record acknowledged by Kafka
-	LastMark    time.Time // last statement that settled outcomes
 
 	PollInterval time.Duration // the longest pause of the reading loop, without a tick or a poll
 

@@ -95,7 +95,7 @@ func StatusLabel(r *event.EventRow) string {
 	return r.Status
 }
 
-// GetEvent returns an event with its payload, or a event.SetupNotFound error.
+// GetEvent returns an event with its payload, or an event.SetupNotFound error.
 func GetEvent(ctx context.Context, store store.Outbox, id string) (event.EventRow, error) {
 	row, found, err := store.Get(ctx, id)
 	if err == nil && !found {

@@ -94,7 +94,7 @@ func TestAlerts_DatabaseDownAtStart(t *testing.T) {
 func TestAlerts_OutagesOnAnIdleOutbox(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	kafka, err := broker.Start(t.Context(), broker.Options{Listen: "127.0.0.1:0", Topics: []string{"orders"}, Partitions: 1})
+	kafka, err := broker.Start(t.Context(), broker.Options{Topics: []string{"orders"}, Partitions: 1})
 	require.NoError(t, err)
 	t.Cleanup(kafka.Close)
 	active, standby := newRig(t), newRig(t)

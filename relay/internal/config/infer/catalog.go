@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 // catalog holds a database's catalog queries. All but tables and now take the schema and the table.
@@ -146,7 +146,7 @@ func (t *table) locate(ctx context.Context, name string) (spelled string) {
 	i := indexName(slices.Concat(short, qualified), name)
 	if i < 0 {
 		fix := "check the database in database.url and this user's privileges; write SCHEMA.TABLE for a table in another schema"
-		if near := config.Nearest(name, short); near != "" {
+		if near := spelling.Nearest(name, short); near != "" {
 			fix = "did you mean " + near + "?"
 		}
 		if t.err == nil {

@@ -1,9 +1,7 @@
-// Package broker is a Kafka inside this process, on a real port, which can be stopped and started again: for the demo, for
-// examples and for tests. It refuses to know what is sent through it.
+// Package broker is a Kafka inside this process, on a real port, which can be stopped and started again.
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,10 +13,6 @@ import (
 
 // Options say how the broker begins. The zero value is an empty one in memory.
 type Options struct {
-	// Listen is host:port. Defaults to a free port of 127.0.0.1.
-	Listen string
-	// Dir keeps the log, for a start with the same directory. Empty: the log ends with the broker.
-	Dir string
 	// Topics are made, with Partitions each, unless they are there.
 	Topics     []string
 	Partitions int32
@@ -37,14 +31,11 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 	opts := []kfake.Opt{
 		kfake.NumBrokers(1), // one port, so that one door shuts all of it
 		kfake.ListenFn(func(network, address string) (net.Listener, error) {
-			return d.listen(ctx, network, cmp.Or(o.Listen, address))
+			return d.listen(ctx, network, address)
 		}),
 	}
 	if len(o.Topics) > 0 {
 		opts = append(opts, kfake.SeedTopics(o.Partitions, o.Topics...))
-	}
-	if o.Dir != "" {
-		opts = append(opts, kfake.DataDir(o.Dir))
 	}
 	cluster, err := kfake.NewCluster(opts...)
 	if err != nil {

@@ -16,7 +16,7 @@ type Check struct {
 type reportKey struct{}
 
 // WithReport makes Run record failures in r and continue. A store opened with this context must not relay.
-// The report travels in the context because it has to reach the drivers through TableAccess, whose signature is released.
+// The report belongs to that one call, so it is no option of the store, which outlives it.
 func WithReport(ctx context.Context, r *Report) context.Context {
 	return context.WithValue(ctx, reportKey{}, r)
 }

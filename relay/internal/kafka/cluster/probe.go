@@ -19,7 +19,7 @@ const (
 	probeTimeout  = 10 * time.Second
 )
 
-// Gauge is *api.Metrics.
+// Gauge is *metrics.Metrics.
 type Gauge interface{ SetKafkaUp(bool) }
 
 // Probe keeps a gauge current until ctx ends. The producers cannot tell, because an idle or standby relay sends nothing.

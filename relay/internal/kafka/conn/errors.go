@@ -16,7 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
-// Codes of failures that do not come from a broker. Package kafka documents them.
+// Codes of failures that do not come from a broker.
 const (
 	CodeHeld                = "HELD"
 	CodeSuspect             = "SUSPECT"

@@ -3,15 +3,13 @@ package conn
 import (
 	"cmp"
 	"slices"
-	"time"
 )
 
 // Health is what a sink knows of its cluster without asking it.
 type Health struct {
-	Unanswered int           // partitions with an outstanding response
-	Bytes      int64         // of the records that wait for one
-	Oldest     time.Duration // the longest of those waits; 0 if there is none
-	Topics     []string      // of the partitions whose response is overdue; at most 10
+	Unanswered int      // partitions with an outstanding response
+	Bytes      int64    // of the records that wait for one
+	Topics     []string // of the partitions whose response is overdue; at most 10
 	// Trouble is why connections fail: set by a failed attempt, cleared by one that succeeds. A network
 	// failure is also cleared when the broker answers on an open connection. It is also set while a broker keeps
 	// closing the connection on a request. It is a *event.SetupError, or nil.

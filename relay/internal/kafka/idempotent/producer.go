@@ -106,8 +106,7 @@ func (p *Producer) Health() conn.Health {
 	for to, f := range p.inFlight {
 		if nanos := f.sentAt.Load(); nanos > 0 {
 			sentAt := time.Unix(0, nanos)
-			waited := time.Since(sentAt)
-			if h.Oldest = max(h.Oldest, waited); waited > p.conn.RoundTimeout(sentAt, p.conn.Options.ResponseTimeout, 0) {
+			if time.Since(sentAt) > p.conn.RoundTimeout(sentAt, p.conn.Options.ResponseTimeout, 0) {
 				h.Topics = conn.WithTopic(h.Topics, to.Topic)
 			}
 		}

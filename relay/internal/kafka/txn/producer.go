@@ -195,7 +195,6 @@ func (p *Producer) Health() conn.Health {
 		h.Bytes = w.bytes.Load()
 		at, started := w.lastProgress()
 		if stuck := time.Since(at); started && stuck > p.conn.RoundTimeout(at, p.conn.Options.ResponseTimeout, h.Bytes) {
-			h.Oldest = max(h.Oldest, stuck)
 			for _, topic := range w.topics {
 				h.Topics = conn.WithTopic(h.Topics, topic)
 			}

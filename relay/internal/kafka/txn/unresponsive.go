@@ -61,6 +61,6 @@ func (u *unresponsive) report(h *conn.Health) {
 			continue
 		}
 		h.Unanswered++
-		h.Oldest, h.Topics = max(h.Oldest, time.Since(o.since)), conn.WithTopic(h.Topics, p.Topic)
+		h.Topics = conn.WithTopic(h.Topics, p.Topic)
 	}
 }

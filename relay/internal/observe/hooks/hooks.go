@@ -13,7 +13,7 @@ type Observer interface {
 	Failed(e *event.Event, f *event.Failure, next event.State)
 }
 
-// Set is a event.Hooks that calls the observers in order, and then the metrics.
+// Set is an event.Hooks that calls the observers in order, and then the metrics.
 type Set struct {
 	event.Hooks // These are the metrics.
 	Observers   []Observer

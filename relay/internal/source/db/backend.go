@@ -15,7 +15,7 @@ type Backend interface {
 	// Read passes each row to each, as text or bytes and nil for NULL. The values are valid only during that call.
 	Read(ctx context.Context, query string, each func(values [][]byte) error) error
 	// Write runs the statements in one transaction and returns the number of rows that they matched. An error caused
-	// by a row, a trigger or a row lock is a *markerr.RejectedError that names no rows.
+	// by a row, a trigger or a row lock is a *event.RejectedError that names no rows.
 	Write(ctx context.Context, statements ...string) (int64, error)
 	// TrustsCounts reports whether a row that Write matched is certain to have changed.
 	TrustsCounts(ctx context.Context) (bool, error)

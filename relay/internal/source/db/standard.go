@@ -15,6 +15,7 @@ import (
 // BlocksWriters precedes a recommended statement that holds up the services' transactions until it ends.
 const BlocksWriters = "when writers can wait for it to finish, run: "
 
+// NumberLiteral is the pattern of a number in SQL.
 const NumberLiteral = `-?\d+(\.\d+)?(e[+-]?\d+)?`
 
 // Standard is what at least two databases share. Each dialect embeds it and overrides the rest.
@@ -70,6 +71,7 @@ func (Standard) Failover(context.Context, Query, []Standby, bool) ([]Problem, []
 	return nil, nil, nil
 }
 
+// Asynchronous is the note about a primary that waits for no replica.
 const Asynchronous = "replication is asynchronous: a failover can lose committed events, leave events in Kafka that the database lacks, and publish others again"
 
 // Join renders each item and joins the results.
@@ -86,6 +88,7 @@ func IntegerList(rows []event.RowID) string {
 	return Join(rows, ",", func(row event.RowID) string { return string(row) })
 }
 
+// Tuple lists items in parentheses.
 func Tuple(items []string) string { return "(" + strings.Join(items, ", ") + ")" }
 
 // IsInteger reports whether a text is a decimal integer of any size.

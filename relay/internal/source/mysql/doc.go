@@ -1,4 +1,4 @@
-// Package mysql opens an outbox table in MySQL or MariaDB as a event.Store and event.Admin. It is a driver of the relay's
+// Package mysql opens an outbox table in MySQL or MariaDB as an event.Store and event.Admin. It is a driver of the relay's
 // one table store, and has what is particular to these servers: the URL and session, the catalog, the scan, claims, marks
 // and the table lock.
 //

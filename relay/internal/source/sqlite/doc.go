@@ -1,4 +1,4 @@
-// Package sqlite opens an outbox table in a SQLite file as a event.Store and event.Admin. It is a driver of the relay's
+// Package sqlite opens an outbox table in a SQLite file as an event.Store and event.Admin. It is a driver of the relay's
 // one table store, and has what is particular to SQLite: the file's URL, its write-ahead log, the catalog, the scan,
 // claims, marks and the table lock.
 //

@@ -13,17 +13,18 @@ import (
 // Connect returns a driver for the table that the options name. It reads the catalog, and checks nothing else.
 type Connect func(context.Context, event.StoreOptions) (Driver, error)
 
-// Driver is what a database package provides. A new database needs:
+// Driver is what a database package provides. A new database gets a folder beside postgres, mysql and sqlite, and needs:
 //
-//  1. A name, as an outbox.Dialect, with cases in db.EngineOf, db.For, drivers.Connect and store.OpenDatabase. Its
+//  1. A name, as an outbox.Dialect, with cases in db.EngineOf, dialects.For, drivers.Connect and store.OpenDatabase. Its
 //     migrations, writer and inbox are in the root module.
-//  2. A db.Dialect, which spells its SQL. It can embed the defaults in db/standard.go.
+//  2. A db.Dialect, which spells its SQL. It can embed db.Standard.
 //  3. A db.Backend and the SQL method, for connections, the catalog, locks and error codes. The mapped layout and the
 //     operators' commands need nothing else.
 //  4. A Plan, which scans and marks plain tables. Postrider's own table is one. Its Scanner must not skip a row that
 //     commits after one with a higher id. Package scan is such a Scanner for any database/sql driver.
 //
-// relaytest.RunStore checks the result. Reading the change log is separate: see package cdc.
+// relaytest.RunStore checks the result. Reading the change log and dropping partitions are optional: see packages cdc
+// and db/partition.
 type Driver interface {
 	db.Backend
 	// SQL returns the statement runners, with Engine, User, Param and SQLState. It knows no columns.

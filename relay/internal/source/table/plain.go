@@ -79,7 +79,7 @@ func (l *Layout) Lost(is *state.Conditions, missed []event.Outcome, find func(ro
 
 func (p *plain) describe(a *sqlstore.Admin) {
 	p.store.plan.Describe(a)
-	a.States, a.Due, a.Failed, a.Abandoned = a.Is.Values, a.Is.Due, a.Is.Failed, a.Is.Abandoned
+	a.States, a.Due, a.Failed = a.Is.Values, a.Is.Due, a.Is.Failed
 	a.Remembered = p.layout.Retries.ByState()
 }
 

@@ -1,4 +1,4 @@
-// Package kafkatest holds what the tests of package kafka and of its parts share: brokers, faulty networks, a stand-in for
+// Package kafkatest holds what the tests of the packages under kafka share: brokers, faulty networks, a stand-in for
 // the engine, and readers that check what was published. It imports none of those packages, so that their own tests can use it.
 package kafkatest
 

@@ -5,10 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"os"
 	"os/exec"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -20,7 +25,7 @@ const (
 )
 
 // mayImport holds, for each package of the library, the packages of the project that it may import. A package that is
-// missing here, or from layers, fails the test.
+// missing here, or from folders, fails the test.
 var mayImport = map[string][]string{
 	library + "/internal/cascade":      {library + "/outbox"},
 	library + "/internal/cloudevents":  {},
@@ -65,69 +70,65 @@ var mayImport = map[string][]string{
 	payload + "/protect":             {library + "/internal/jsonpath", library + "/internal/smallfile", payload + "/internal/keyfile", library + "/internal/wrapper", library + "/internal/typename"},
 	payload + "/catalog":             {library + "/internal/jsonpath", payload + "/internal/schemadir", payload + "/internal/schemadiff", library + "/internal/typename"},
 	payload + "/internal/keyfile":    {library + "/internal/smallfile"},
-	payload + "/internal/schemadir":  {library + "/internal/diagnosis"},
+	payload + "/internal/schemadir":  {library + "/internal/diagnosis", library + "/internal/smallfile"},
 	payload + "/internal/schemadiff": {library + "/internal/jsonpath", payload + "/internal/schemadir"},
 }
 
-// layers orders the packages of the relay module, as ARCHITECTURE.md does. A package may import those of its own
-// layer and of earlier ones. A name covers its subpackages, unless they are listed themselves.
-var layers = [][]string{
-	{"internal/engine/gate", "internal/text", "internal/share", "internal/text/reload", "internal/task", "internal/event", "internal/event/schedule", "internal/share/budget"},
-	{"internal/engine", "internal/record"}, // the engine
-	{"internal/source/db", "internal/observe/condition", "internal/observe/endpoints", "internal/record/partitioner", "internal/source/postgres/pgtable", "internal/deadfacts", "internal/devlink", "internal/source/lineage", "internal/kafka", "internal/source/table/mapping", "internal/source/table/state", "internal/event/preflight", "internal/text/httpaddr", "internal/source/cdc", "internal/tests/relaytest"},
-	{"internal/kafka/settings", "internal/kafka/progress"},
-	{"internal/kafka/conn"},
-	{"internal/kafka/topics"},
-	{"internal/kafka/control"},
-	{"internal/kafka/binding", "internal/kafka/idempotent", "internal/kafka/txn"}, // txn knows the group only through an interface
-	{"internal/kafka/lanes"},
-	{"internal/kafka/cluster"},
-	{"internal/config", "internal/observe/metrics", "internal/source/table/sqlstore"},
-	{"internal/source/table"},
-	{"internal/source/table/scan"},
-	{"internal/source/postgres", "internal/source/mysql", "internal/source/sqlite", "internal/ops/deadletters"},
-	{"internal/source/drivers", "internal/observe/hooks", "internal/record/encoder", "internal/observe/tracing", "internal/retention", "internal/setup", "internal/config/infer", "internal/config/debezium", "internal/config/starter",
-		"internal/source/mysql/binlog", "internal/source/postgres/pgwal", "internal/source/cdc/parked", "internal/source/cdc/logrelay", "internal/source/cdc/tail"},
-	{"internal/source/store"},
-	{"internal/source/store/logonly"},
-	{"internal/ops"},
-	{"internal/console"},
-	{"app"},
-	{"internal/demo", "internal/dev", "cmd"},
+// folders are those of the relay module, from the bottom of ARCHITECTURE.md's table to its top. A package may import those of
+// its own folder and of earlier ones. A name covers its subfolders, unless they are listed themselves.
+var folders = strings.Fields(`text task share event record engine source kafka config record/encoder observe retention source/store
+	ops console run dev demo app cmd`)
+
+// kafkaLayers orders the packages under kafka in the same way. The others there are helpers, and come first.
+var kafkaLayers = strings.Fields("kafka kafka/settings kafka/progress kafka/conn kafka/topics kafka/control kafka/idempotent kafka/txn kafka/binding kafka/lanes kafka/cluster")
+
+// backends are reached through package store by every folder above it, except the demo, which is tied to SQLite.
+var backends = strings.Fields("source/postgres source/mysql source/sqlite source/mysql/binlog source/postgres/pgwal source/cdc/parked source/table source/drivers")
+
+func shortName(importPath string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(importPath, daemon+"/"), "internal/")
 }
 
-// backends are reached through package store by every layer above it, except the demo, which is tied to SQLite.
-var backends = []string{"internal/source/postgres", "internal/source/mysql", "internal/source/sqlite", "internal/source/mysql/binlog", "internal/source/postgres/pgwal", "internal/source/cdc/parked", "internal/source/table", "internal/source/drivers"}
-
-// layerOf returns -1 for a package that has no layer.
-func layerOf(path string) int {
-	name := strings.TrimPrefix(strings.TrimPrefix(path, daemon), "/")
-	for {
-		if i := slices.IndexFunc(layers, func(layer []string) bool { return slices.Contains(layer, name) }); i >= 0 {
+// placeIn returns -1 for a package that the list does not cover.
+func placeIn(list []string, name string) int {
+	for ; name != "."; name = path.Dir(name) {
+		if i := slices.Index(list, name); i >= 0 {
 			return i
 		}
-		end := strings.LastIndex(name, "/")
-		if end < 0 {
-			return -1
-		}
-		name = name[:end]
 	}
+	return -1
 }
 
 func mayBeImported(from, imp string) bool {
-	switch {
-	case !strings.HasPrefix(from, daemon):
+	if !strings.HasPrefix(from, daemon) {
 		return slices.Contains(mayImport[from], imp)
-	case !strings.HasPrefix(imp, daemon), from == daemon+"/internal/kafka":
+	} else if !strings.HasPrefix(imp, daemon) {
 		return true
-	case imp == daemon+"/protect", imp == daemon+"/catalog": // aliases, for programs that already import them
-		return false
-	case slices.Contains(backends, strings.TrimPrefix(imp, daemon+"/")):
-		if layerOf(from) > layerOf(daemon+"/internal/source/store") && from != daemon+"/internal/demo" {
-			return false
-		}
 	}
-	return layerOf(imp) >= 0 && layerOf(imp) <= layerOf(from)
+	from, imp = shortName(from), shortName(imp)
+	place := placeIn(folders, from)
+	switch {
+	case imp == "engine": // There is one way to build a relay.
+		return from == "run"
+	case slices.Contains(backends, imp) && place > placeIn(folders, "source/store"):
+		return from == "demo"
+	case strings.HasPrefix(from, "kafka/") && strings.HasPrefix(imp, "kafka/"):
+		return placeIn(kafkaLayers, imp) <= placeIn(kafkaLayers, from)
+	}
+	return placeIn(folders, imp) >= 0 && placeIn(folders, imp) <= place
+}
+
+func TestImports_ArchitectureListsTheFolders(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../../ARCHITECTURE.md")
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(page), "\n## The relay\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var listed []string
+	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z/]+)` \\|").FindAllStringSubmatch(section, -1) {
+		listed = slices.Insert(listed, 0, row[1])
+	}
+	require.Equal(t, folders, listed)
 }
 
 // thirdParty holds the modules that a package of the library may use. The library's users have their
@@ -150,13 +151,12 @@ var thirdParty = map[string][]string{
 	payload + "/protect":             {"github.com/tink-crypto/tink-go/v2", "golang.org/x/text"},
 	payload + "/catalog":             {"github.com/santhosh-tekuri/jsonschema/v6"},
 	payload + "/internal/keyfile":    {"github.com/tink-crypto/tink-go/v2"},
-	payload + "/internal/schemadir":  {"github.com/santhosh-tekuri/jsonschema/v6", "golang.org/x/text"},
+	payload + "/internal/schemadir":  {"github.com/santhosh-tekuri/jsonschema/v6"},
 	payload + "/internal/schemadiff": {"github.com/santhosh-tekuri/jsonschema/v6"},
 }
 
 // outside are trees that nothing ships from.
-var outside = []string{daemon + "/bench", library + "/examples", library + "/dev", daemon + "/crashtest",
-	daemon + "/internal/tests", daemon + "/internal/tests/tier"}
+var outside = []string{daemon + "/bench", library + "/examples", library + "/dev", daemon + "/internal/tests"}
 
 type listed struct {
 	ImportPath                string
@@ -193,7 +193,7 @@ func TestImports_OnlyToTheRight(t *testing.T) {
 		if slices.ContainsFunc(outside, func(dir string) bool { return strings.HasPrefix(p.ImportPath, dir) }) {
 			continue
 		}
-		if _, known := mayImport[p.ImportPath]; !known && layerOf(p.ImportPath) < 0 {
+		if _, known := mayImport[p.ImportPath]; !known && placeIn(folders, shortName(p.ImportPath)) < 0 {
 			t.Errorf("%s has no place in the import rules", p.ImportPath)
 			continue
 		}

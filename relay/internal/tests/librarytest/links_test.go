@@ -47,7 +47,7 @@ func resolves(root fs.FS, page, link string) bool {
 			return true
 		}
 	}
-	return strings.Contains(string(text), `<a id="`+anchor+`">`) // It marks the sentence that replaces a section which a release prints.
+	return false
 }
 
 func linksIn(page string) (links []string) {

@@ -44,24 +44,22 @@ func TestDocs_OnlyTheUpgradePageNamesReleases(t *testing.T) {
 	}
 }
 
-func TestDocs_EveryPublicPackageIsListedAndThoseForApplicationsHaveExamples(t *testing.T) {
+func TestDocs_EveryPublicPackageIsListedAndHasAnExample(t *testing.T) {
 	t.Parallel()
-	applications, extending, found := strings.Cut(manualPages(t)["docs/reference/packages.md"], "## For extending the relay")
-	require.True(t, found)
+	page := manualPages(t)["docs/reference/packages.md"]
 	root := os.DirFS(repository())
 	for _, module := range []string{"outbox", "inbox", "schema", "payload", "relay"} {
 		require.NoError(t, fs.WalkDir(root, module, func(dir string, entry fs.DirEntry, err error) error {
 			if err != nil || !entry.IsDir() {
 				return err
 			}
-			if name := entry.Name(); name == "internal" || name == "testdata" || name == "cmd" {
+			if name := entry.Name(); name == "internal" || name == "testdata" || name == "cmd" || name == "bench" {
 				return fs.SkipDir
 			}
-			if strings.Contains(applications, "| `"+dir+"` |") {
+			if sources, _ := fs.Glob(root, dir+"/*.go"); len(sources) > 0 {
+				assert.Contains(t, page, "| `"+dir+"` |")
 				file := dir + "/example_test.go"
 				assert.Contains(t, readFiles(t, file)[file], "\nfunc Example")
-			} else if sources, _ := fs.Glob(root, dir+"/*.go"); len(sources) > 0 {
-				assert.Contains(t, extending, "`"+dir+"`")
 			}
 			return nil
 		}))

@@ -1,4 +1,4 @@
-// Package sim runs whole relays, unchanged, in virtual time: package relay, its real Kafka side over an in-process
+// Package sim runs whole relays, unchanged, in virtual time: the engine, its real Kafka side over an in-process
 // cluster and a network in memory, and its real SQLite side on a file. Faults are drawn from a seed; after each run
 // the promises are held against what readers of the topics see, against the table and the ledger, and against memory
 // and goroutines.

@@ -7,7 +7,8 @@ import (
 	"github.com/hbollon/go-edlib"
 )
 
-// Nearest returns the candidate that is most like name, or "" when none is near.
+// Nearest returns the candidate that is most like name, or "" when none is near: at most a third of its letters, and
+// no more than four, have to change. Case and the choice between "_", "-" and "." do not count.
 func Nearest(name string, candidates []string) string {
 	if len(name) > 64 { // The comparison takes quadratic time, and the name may be a whole pasted file.
 		return ""

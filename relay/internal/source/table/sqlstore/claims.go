@@ -156,7 +156,7 @@ func (c *Claims) Skip(evs []*event.Event, skipped map[event.RowID]bool, cause er
 }
 
 // Claim calls try with parts of evs, in order, bisecting around the rows that the table rejects. try must have claimed
-// nothing if it returns a markerr.RejectedError. Any other error ends the search.
+// nothing if it returns an event.RejectedError. Any other error ends the search.
 func (c *Claims) Claim(evs []*event.Event, try func([]*event.Event) error) error {
 	stopped, failures, began := map[orderKey]bool{}, 0, time.Now()
 	for todo := c.split(evs); len(todo) > 0; {

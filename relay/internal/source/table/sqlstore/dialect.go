@@ -59,13 +59,12 @@ type Dialect struct {
 	Now     string // in microseconds since 1970
 
 	// Is has the conditions of a plain table. The next three fields repeat some of them.
-	Is        state.Conditions
-	Due       string                  // condition: next_retry_at is not in the future
-	Failed    string                  // condition: holds for every failed row, and an index may serve it
-	Abandoned string                  // condition: the row is claimed and the claim has expired
-	Never     string                  // next_retry_at of a dead row; "" leaves it unchanged
-	ExtraSet  func(set string) string // optional: completes the SET list of an UPDATE
-	Contains  string                  // the function (text, substring) that returns a position
+	Is       state.Conditions
+	Due      string                  // condition: next_retry_at is not in the future
+	Failed   string                  // condition: holds for every failed row, and an index may serve it
+	Never    string                  // next_retry_at of a dead row; "" leaves it unchanged
+	ExtraSet func(set string) string // optional: completes the SET list of an UPDATE
+	Contains string                  // the function (text, substring) that returns a position
 
 	Param  func(n int) string // nil for "?"
 	Quote  func(column string) string
