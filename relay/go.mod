@@ -23,7 +23,7 @@ require (
 	github.com/magiconair/properties v1.19.0
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.2.1
-	github.com/postrider/postrider v0.0.0-20270105130019-d26c77c7acd6
+	github.com/postrider/postrider v0.0.0-20270105170554-a7c020a2f8d7
 	github.com/postrider/postrider/payload v0.0.0-20270105130020-b1123e8e5975
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
