@@ -16,7 +16,7 @@ func TestTraceID(t *testing.T) {
 		"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01": "0af7651916cd43dd8448eb211c80319c",
 		"": "", "00-short-b7ad6b7169203331-01": "", "nonsense": "",
 	} {
-		e.Headers = []event.Header{{"traceparent", []byte(text)}}
+		e.Headers = []event.Header{{Name: "traceparent", Value: []byte(text)}}
 		require.Equal(t, want, traceID(e), text)
 	}
 }

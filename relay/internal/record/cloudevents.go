@@ -43,7 +43,7 @@ func (c *Encoder) withAttributes(hs []event.Header, e *event.Event) []event.Head
 		if !cloudevents.IsText(value) {
 			value = `\x` + hex.EncodeToString([]byte(value))
 		}
-		hs = append(hs, event.Header{name, []byte(value)})
+		hs = append(hs, event.Header{Name: name, Value: []byte(value)})
 	}
 	return hs
 }
@@ -102,8 +102,8 @@ func (c *Encoder) applyContentMode(rec event.Record) (event.Record, *event.Failu
 	}
 	if c.Profile == ProfileCloudEventsStructured && rec.Value != nil && !cloudevents.Structured(attributes["datacontenttype"]) {
 		rec.Value = cloudevents.Format(attributes, rec.Value)
-		rec.Headers = append(others, event.Header{"content-type", []byte(cloudevents.MediaType + "; charset=UTF-8")},
-			event.Header{cloudevents.WrappedHeader, []byte("true")})
+		rec.Headers = append(others, event.Header{Name: "content-type", Value: []byte(cloudevents.MediaType + "; charset=UTF-8")},
+			event.Header{Name: cloudevents.WrappedHeader, Value: []byte("true")})
 	}
 	return rec, nil
 }

@@ -13,7 +13,7 @@ func TestEncoder_NormalizesCloudEventsAttributes(t *testing.T) {
 	for _, profile := range []string{ProfileCloudEventsBinary, ProfileCloudEventsStructured} {
 		c := Encoder{Profile: profile}
 		rec, failure := c.Encode(&event.Event{ID: "e1", Payload: []byte("{}"), Headers: []event.Header{
-			{"ce_time", []byte("2026-01-02T03:04:05,5Z")}, {"ce_source", []byte("/a[1]")}}}, Destination{})
+			{Name: "ce_time", Value: []byte("2026-01-02T03:04:05,5Z")}, {Name: "ce_source", Value: []byte("/a[1]")}}}, Destination{})
 		require.Nil(t, failure)
 		published := fmt.Sprintf("%s %s", rec.Headers, rec.Value)
 		require.Contains(t, published, "03:04:05.5Z")

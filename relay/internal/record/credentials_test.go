@@ -13,11 +13,11 @@ import (
 func TestEncoder_WithholdsCredentialsInEveryFormat(t *testing.T) {
 	e := &event.Event{ID: "e1", Type: "Paid", Payload: []byte("{}")}
 	for _, name := range []string{"Authorization", "PROXY-AUTHORIZATION", " cookie ", "Set-Cookie", "dbPassword", "client_secret", "X-API-Key", "ce_secret"} {
-		e.Headers = append(e.Headers, event.Header{name, []byte("hunter2")})
+		e.Headers = append(e.Headers, event.Header{Name: name, Value: []byte("hunter2")})
 	}
 	ordinary := []string{"authorization-id", "cookie-consent", "password-changed", "secretary", "x-page-token", "Idempotency-Key"}
 	for _, name := range ordinary {
-		e.Headers = append(e.Headers, event.Header{name, []byte("v")})
+		e.Headers = append(e.Headers, event.Header{Name: name, Value: []byte("v")})
 	}
 	published := func(c Encoder) (record, dead string) {
 		r, failure := c.Encode(e, Destination{})

@@ -15,14 +15,14 @@ func (c *Encoder) DeadLetter(e *event.Event, to Destination, topic, failedTopic 
 		rec.Key = []byte(*e.Key)
 	}
 	if !c.publishable(e, to, rec) {
-		rec.Headers = append(rec.Headers, event.Header{"postrider_dead_unconverted", []byte("true")})
+		rec.Headers = append(rec.Headers, event.Header{Name: "postrider_dead_unconverted", Value: []byte("true")})
 	}
 	rec.Headers = append(rec.Headers,
-		event.Header{"postrider_dead_topic", []byte(failedTopic)},
-		event.Header{"postrider_dead_class", []byte(f.Class)},
-		event.Header{"postrider_dead_code", []byte(f.Code)},
-		event.Header{"postrider_dead_reason", []byte(f.Text)},
-		event.Header{"postrider_dead_attempts", []byte(strconv.Itoa(e.RetryCount + 1))})
+		event.Header{Name: "postrider_dead_topic", Value: []byte(failedTopic)},
+		event.Header{Name: "postrider_dead_class", Value: []byte(f.Class)},
+		event.Header{Name: "postrider_dead_code", Value: []byte(f.Code)},
+		event.Header{Name: "postrider_dead_reason", Value: []byte(f.Text)},
+		event.Header{Name: "postrider_dead_attempts", Value: []byte(strconv.Itoa(e.RetryCount + 1))})
 	return rec
 }
 

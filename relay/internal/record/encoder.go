@@ -111,7 +111,7 @@ func (c *Encoder) postriderHeaders(e *event.Event) []event.Header {
 	for i := range own {
 		first := len(values)
 		values = append(values, own[i].value...)
-		hs = append(hs, event.Header{own[i].name, values[first:len(values):len(values)]})
+		hs = append(hs, event.Header{Name: own[i].name, Value: values[first:len(values):len(values)]})
 	}
 	return hs
 }

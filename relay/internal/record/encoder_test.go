@@ -22,8 +22,8 @@ func TestEncoder_Record(t *testing.T) {
 	t.Parallel()
 	e, two := order(), int32(2)
 	e.Headers = []event.Header{
-		{"x-tenant", []byte("7")}, {"traceparent", []byte("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")},
-		{"x-tenant", []byte("8")}, {"tracestate", []byte("a=b")}, {"empty", nil},
+		{Name: "x-tenant", Value: []byte("7")}, {Name: "traceparent", Value: []byte("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")},
+		{Name: "x-tenant", Value: []byte("8")}, {Name: "tracestate", Value: []byte("a=b")}, {Name: "empty", Value: nil},
 	}
 	d := toOrders(e)
 	d.Partition = &two
@@ -32,10 +32,10 @@ func TestEncoder_Record(t *testing.T) {
 	require.Equal(t, event.Record{
 		Topic: "orders", Partition: &two, Key: []byte("o-71"), Value: []byte(`{"a":1}`),
 		Headers: []event.Header{
-			{"event_id", []byte("e-1")}, {"event_type", []byte("OrderCreated")}, {"aggregate_type", []byte("order")},
-			{"aggregate_id", []byte("o-71")}, {"content-type", []byte("application/json")},
-			{"x-tenant", []byte("7")}, {"traceparent", []byte("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")},
-			{"x-tenant", []byte("8")}, {"tracestate", []byte("a=b")}, {"empty", nil},
+			{Name: "event_id", Value: []byte("e-1")}, {Name: "event_type", Value: []byte("OrderCreated")}, {Name: "aggregate_type", Value: []byte("order")},
+			{Name: "aggregate_id", Value: []byte("o-71")}, {Name: "content-type", Value: []byte("application/json")},
+			{Name: "x-tenant", Value: []byte("7")}, {Name: "traceparent", Value: []byte("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")},
+			{Name: "x-tenant", Value: []byte("8")}, {Name: "tracestate", Value: []byte("a=b")}, {Name: "empty", Value: nil},
 		},
 	}, rec)
 }
@@ -67,7 +67,7 @@ func TestEncoder_ContentType(t *testing.T) {
 	require.Equal(t, []string{"content-type: application/json"}, types(Encoder{}))
 	require.Equal(t, []string{"content-type: application/avro"}, types(Encoder{ContentType: "application/avro"}))
 	require.Equal(t, []string{"content-type: text/plain"},
-		types(Encoder{ContentType: "application/avro"}, event.Header{"Content-Type", []byte("text/plain")}, event.Header{"content-type", []byte("text/html")}),
+		types(Encoder{ContentType: "application/avro"}, event.Header{Name: "Content-Type", Value: []byte("text/plain")}, event.Header{Name: "content-type", Value: []byte("text/html")}),
 		"the row's own goes first, and there is one")
 }
 
@@ -75,13 +75,13 @@ func TestEncoder_HeadersThatDoNotLeave(t *testing.T) {
 	t.Parallel()
 	e := order()
 	e.Headers = []event.Header{
-		{"event_id", []byte("forged")}, {"EVENT_ID", []byte("forged")}, {"Event_Type", []byte("forged")}, {"aggregate_type", []byte("forged")},
-		{"aggregate_id", []byte("forged")}, {"Authorization", []byte("Bearer secret")}, {"cookie", []byte("secret")}, {"x", []byte("y")},
+		{Name: "event_id", Value: []byte("forged")}, {Name: "EVENT_ID", Value: []byte("forged")}, {Name: "Event_Type", Value: []byte("forged")}, {Name: "aggregate_type", Value: []byte("forged")},
+		{Name: "aggregate_id", Value: []byte("forged")}, {Name: "Authorization", Value: []byte("Bearer secret")}, {Name: "cookie", Value: []byte("secret")}, {Name: "x", Value: []byte("y")},
 	}
 	c := Encoder{DenyHeaders: []string{"authorization", "Cookie"}}
 	rec, failure := c.Encode(e, toOrders(e))
 	require.Nil(t, failure)
-	require.Equal(t, []event.Header{{"x", []byte("y")}}, rec.Headers[5:])
+	require.Equal(t, []event.Header{{Name: "x", Value: []byte("y")}}, rec.Headers[5:])
 	require.Equal(t, "e-1", string(rec.Headers[0].Value), "the identity is the row's")
 }
 
@@ -160,7 +160,7 @@ func TestEncoder_EnvelopeWritesBinaryIDsAsHex(t *testing.T) {
 
 func TestEncoder_RowAttributesReplaceTheCloudEventsFallbacks(t *testing.T) {
 	t.Parallel()
-	attributes := []event.Header{{"CE_Type", []byte("Order.Created")}, {"ce_datacontenttype", []byte("text/plain")}}
+	attributes := []event.Header{{Name: "CE_Type", Value: []byte("Order.Created")}, {Name: "ce_datacontenttype", Value: []byte("text/plain")}}
 	for name, c := range map[string]struct {
 		event             event.Event
 		deny              []string
@@ -168,9 +168,9 @@ func TestEncoder_RowAttributesReplaceTheCloudEventsFallbacks(t *testing.T) {
 	}{
 		"no columns":     {event.Event{Headers: attributes}, nil, "Order.Created", "text/plain"},
 		"aggregate type": {event.Event{AggregateType: "order", Headers: attributes}, nil, "Order.Created", "text/plain"},
-		"columns win":    {event.Event{Type: "Paid", Headers: append(attributes, event.Header{"Content-Type", []byte("text/csv")})}, nil, "Paid", "text/csv"},
+		"columns win":    {event.Event{Type: "Paid", Headers: append(attributes, event.Header{Name: "Content-Type", Value: []byte("text/csv")})}, nil, "Paid", "text/csv"},
 		"denied":         {event.Event{Headers: attributes}, []string{"ce_*"}, "outbox.event", DefaultContentType},
-		"invalid":        {event.Event{Headers: []event.Header{{"ce_type", []byte(" ")}, {"ce_datacontenttype", []byte("/")}}}, nil, "outbox.event", DefaultContentType},
+		"invalid":        {event.Event{Headers: []event.Header{{Name: "ce_type", Value: []byte(" ")}, {Name: "ce_datacontenttype", Value: []byte("/")}}}, nil, "outbox.event", DefaultContentType},
 	} {
 		c.event.ID, c.event.Payload = "e-1", []byte("1")
 		binary, failure := (&Encoder{Profile: ProfileCloudEventsBinary, DenyHeaders: c.deny}).Encode(&c.event, Destination{})

@@ -10,7 +10,7 @@ import (
 
 func TestEncoder_EventuateEnvelope(t *testing.T) {
 	c := Encoder{Envelope: EnvelopeEventuate, DenyHeaders: []string{"cookie"}}
-	e := event.Event{ID: "7", Payload: []byte(`{"n": 1}`), Headers: []event.Header{{"Cookie", []byte("x")}, {"PARTITION_ID", []byte("k")}}}
+	e := event.Event{ID: "7", Payload: []byte(`{"n": 1}`), Headers: []event.Header{{Name: "Cookie", Value: []byte("x")}, {Name: "PARTITION_ID", Value: []byte("k")}}}
 	record, failure := c.Encode(&e, Destination{})
 	require.Nil(t, failure)
 	require.JSONEq(t, `{"payload": "{\"n\": 1}", "headers": {"ID": "7", "PARTITION_ID": "k"}}`, string(record.Value))

@@ -39,6 +39,6 @@ func (c *Encoder) deadLetter(e *event.Event, topic string) event.Record {
 		}
 	}
 	rec.Value = []byte{}
-	rec.Headers = append(rec.Headers, event.Header{"postrider_dead_withheld", []byte("true")})
+	rec.Headers = append(rec.Headers, event.Header{Name: "postrider_dead_withheld", Value: []byte("true")})
 	return rec
 }

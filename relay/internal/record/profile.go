@@ -35,12 +35,12 @@ type HeaderTemplate struct {
 func (c *Encoder) headers(e *event.Event) []event.Header {
 	var hs []event.Header
 	if c.Profile == ProfileDebezium {
-		hs = append(make([]event.Header, 0, 1+len(c.AddHeaders)+len(e.Headers)), event.Header{"id", []byte(e.ID)})
+		hs = append(make([]event.Header, 0, 1+len(c.AddHeaders)+len(e.Headers)), event.Header{Name: "id", Value: []byte(e.ID)})
 	} else {
 		hs = c.postriderHeaders(e)
 	}
 	for _, h := range c.AddHeaders {
-		hs = append(hs, event.Header{h.Name, []byte(h.Value.Expand(e))})
+		hs = append(hs, event.Header{Name: h.Name, Value: []byte(h.Value.Expand(e))})
 	}
 	own := hs
 	for _, h := range e.Headers {
@@ -48,7 +48,7 @@ func (c *Encoder) headers(e *event.Event) []event.Header {
 		if taken = taken || c.Convert != nil && column.IsHeader(h.Name); !taken && !contains(identityHeaders, h.Name) && !c.withholds(h.Name) {
 			hs = append(hs, h)
 			if h.Name == replayHeader && !e.CreatedAt.IsZero() {
-				hs = append(hs, event.Header{replaytime.Header, e.CreatedAt.UTC().AppendFormat(nil, time.RFC3339)})
+				hs = append(hs, event.Header{Name: replaytime.Header, Value: e.CreatedAt.UTC().AppendFormat(nil, time.RFC3339)})
 			}
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"database/sql"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/engine"
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/table"
 )
@@ -17,7 +17,7 @@ func Missing(engine outbox.Dialect) error {
 	if engine != outbox.MySQL && engine != outbox.SQLite {
 		return nil
 	}
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
+	return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url",
 		Reason: "the build tag postrider_slim leaves out MySQL, MariaDB and SQLite", Fix: "use PostgreSQL, or build without the tag"}
 }
 
@@ -27,10 +27,10 @@ func OpenMySQL(context.Context, string) (*sql.DB, error) { return nil, Missing(o
 // OpenBinlog fails in this build.
 func OpenBinlog(context.Context, cdc.Options) (cdc.Log, error) { return nil, Missing(outbox.MySQL) }
 
-func connectMySQL(context.Context, relay.StoreOptions) (table.Driver, error) {
+func connectMySQL(context.Context, event.StoreOptions) (table.Driver, error) {
 	return nil, Missing(outbox.MySQL)
 }
 
-func connectSQLite(context.Context, relay.StoreOptions) (table.Driver, error) {
+func connectSQLite(context.Context, event.StoreOptions) (table.Driver, error) {
 	return nil, Missing(outbox.SQLite)
 }

@@ -29,14 +29,14 @@ func (mysql) Failover(ctx context.Context, query db.Query, hosts []db.Standby, p
 	case values["enabled"] != "ON":
 		notes = append(notes, db.Asynchronous+"; to prevent that, use semi-synchronous replication")
 	case values["status"] != "ON":
-		problems = append(problems, db.Problem{"semi-synchronous replication has fallen back to asynchronous (" + names["status"] + " is OFF)",
-			"reconnect the replica\nto keep commits waiting instead, raise " + names["timeout"]})
+		problems = append(problems, db.Problem{Evidence: "semi-synchronous replication has fallen back to asynchronous (" + names["status"] + " is OFF)",
+			Fix: "reconnect the replica\nto keep commits waiting instead, raise " + names["timeout"]})
 	case timeout < uint64(time.Hour.Milliseconds()):
 		notes = append(notes, fmt.Sprintf("%s is %d: after that many milliseconds without a replica, replication is asynchronous", names["timeout"], timeout))
 	}
 	if values["enabled"] == "ON" && values["wait_point"] == "AFTER_COMMIT" {
-		problems = append(problems, db.Problem{names["wait_point"] + " is AFTER_COMMIT, so events are published before a replica has them",
-			"SET GLOBAL " + names["wait_point"] + " = AFTER_SYNC; -- also set it in the option file, and on the replicas"})
+		problems = append(problems, db.Problem{Evidence: names["wait_point"] + " is AFTER_COMMIT, so events are published before a replica has them",
+			Fix: "SET GLOBAL " + names["wait_point"] + " = AFTER_SYNC; -- also set it in the option file, and on the replicas"})
 	}
 	if !position {
 		return problems, notes, nil
@@ -49,8 +49,8 @@ func (mysql) Failover(ctx context.Context, query db.Query, hosts []db.Standby, p
 		}
 		for _, r := range wrong {
 			want := cmp.Or(map[string]string{"binlog_format": "ROW", "binlog_row_image": "FULL", "binlog_row_metadata": "FULL"}[r[0].String], "ON")
-			problems = append(problems, db.Problem{fmt.Sprintf("%s is %s on %s, so the relay cannot resume there", r[0].String, r[1].String, host.Host),
-				fmt.Sprintf("set %s = %s in its option file, and restart it", r[0].String, want)})
+			problems = append(problems, db.Problem{Evidence: fmt.Sprintf("%s is %s on %s, so the relay cannot resume there", r[0].String, r[1].String, host.Host),
+				Fix: fmt.Sprintf("set %s = %s in its option file, and restart it", r[0].String, want)})
 		}
 	}
 	if len(hosts) == 0 {

@@ -44,7 +44,7 @@ func rdsRetention(ctx context.Context, query db.Query) ([]db.Problem, []string) 
 	case err != nil || len(rows) == 0:
 		return nil, []string{unset + ", which this user cannot check; to set it: " + fix}
 	case rows[0].Int(0) == 0:
-		return []db.Problem{{unset + ", so even a short outage loses the log position", fix}}, nil
+		return []db.Problem{{Evidence: unset + ", so even a short outage loses the log position", Fix: fix}}, nil
 	}
 	return judgeRetention(setting, time.Duration(rows[0].Int(0))*time.Hour, fix)
 }
@@ -52,7 +52,7 @@ func rdsRetention(ctx context.Context, query db.Query) ([]db.Problem, []string) 
 func judgeRetention(setting string, kept time.Duration, fix string) ([]db.Problem, []string) {
 	evidence := fmt.Sprintf("the binlog is kept for %.4g hours (%s); a longer outage of the relay or Kafka loses the log position", kept.Hours(), setting)
 	if kept < minRetention {
-		return []db.Problem{{evidence, fix}}, nil
+		return []db.Problem{{Evidence: evidence, Fix: fix}}, nil
 	}
 	return nil, []string{evidence}
 }

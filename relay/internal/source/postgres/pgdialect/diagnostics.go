@@ -41,8 +41,8 @@ func (postgres) UnreadSlots(ctx context.Context, query db.Query, maxBytes int64,
 		WHERE NOT active AND NOT temporary AND (bytes > %d OR bytes >= 0 AND %t AND database = current_database() AND starts_with(slot_name, 'postrider_'))
 		ORDER BY 1`, maxBytes, ours))
 	for _, r := range rows {
-		found = append(found, db.Problem{fmt.Sprintf("slot %s has no reader and retains %s", r[0].String, r[1].String),
-			"start the relay or replica that uses it\nor, if that reader is gone for good, since it could never catch up: SELECT pg_drop_replication_slot('" + r[0].String + "')"})
+		found = append(found, db.Problem{Evidence: fmt.Sprintf("slot %s has no reader and retains %s", r[0].String, r[1].String),
+			Fix: "start the relay or replica that uses it\nor, if that reader is gone for good, since it could never catch up: SELECT pg_drop_replication_slot('" + r[0].String + "')"})
 	}
 	return found, err
 }
@@ -55,8 +55,8 @@ func (p postgres) IDRange(ctx context.Context, query db.Query, table, column str
 		WHERE seqrelid = pg_get_serial_sequence($1::text, $2::text)::regclass AND attrelid = $1::text::regclass AND attname = $2::text AND used > most * 0.75`,
 		p.Quote(column), table), table, column)
 	for _, r := range rows {
-		found = append(found, db.Problem{fmt.Sprintf("the newest id is %s and the limit is %s", r[1].String, r[2].String),
-			fmt.Sprintf("in a maintenance window, since it may rewrite the table: ALTER TABLE %s ALTER %s TYPE bigint\nALTER SEQUENCE %s AS bigint NO MAXVALUE", table, p.Quote(column), r[0].String)})
+		found = append(found, db.Problem{Evidence: fmt.Sprintf("the newest id is %s and the limit is %s", r[1].String, r[2].String),
+			Fix: fmt.Sprintf("in a maintenance window, since it may rewrite the table: ALTER TABLE %s ALTER %s TYPE bigint\nALTER SEQUENCE %s AS bigint NO MAXVALUE", table, p.Quote(column), r[0].String)})
 	}
 	return found, err
 }

@@ -37,7 +37,7 @@ func (p postgres) Failover(ctx context.Context, query db.Query, hosts []db.Stand
 	if synchronous+physical+awaited == "" && r.Int(7) == 0 && len(hosts) == 0 {
 		return nil, nil, nil
 	}
-	add := func(evidence, fix string) { problems = append(problems, db.Problem{evidence, fix}) }
+	add := func(evidence, fix string) { problems = append(problems, db.Problem{Evidence: evidence, Fix: fix}) }
 	if synchronous == "" {
 		notes = append(notes, db.Asynchronous+"; to prevent that, set synchronous_standby_names")
 	} else if commit == "off" || commit == "local" {
@@ -112,18 +112,18 @@ func inspectStandby(ctx context.Context, s db.Standby, slots []string) (problems
 	r := rows[0]
 	for i, name := range []string{"sync_replication_slots", "hot_standby_feedback"} {
 		if r[i].String != "on" {
-			problems = append(problems, db.Problem{name + " is off on standby " + s.Host, "there: ALTER SYSTEM SET " + name + " = on; SELECT pg_reload_conf()"})
+			problems = append(problems, db.Problem{Evidence: name + " is off on standby " + s.Host, Fix: "there: ALTER SYSTEM SET " + name + " = on; SELECT pg_reload_conf()"})
 		}
 	}
 	if r[2].String == "" {
-		problems = append(problems, db.Problem{"primary_slot_name is empty on standby " + s.Host, "create a physical slot on the primary, and name it in that setting"})
+		problems = append(problems, db.Problem{Evidence: "primary_slot_name is empty on standby " + s.Host, Fix: "create a physical slot on the primary, and name it in that setting"})
 	}
 	for _, slot := range slots {
 		if slices.Contains(strings.Fields(r[4].String), slot) {
-			problems = append(problems, db.Problem{"standby " + s.Host + " still has slot " + slot + " from when it was the primary" + staleSlotEffect, "there: " + dropStaleSlot(slot)})
+			problems = append(problems, db.Problem{Evidence: "standby " + s.Host + " still has slot " + slot + " from when it was the primary" + staleSlotEffect, Fix: "there: " + dropStaleSlot(slot)})
 		} else if len(problems) == 0 && !slices.Contains(strings.Fields(r[3].String), slot) {
-			problems = append(problems, db.Problem{"standby " + s.Host + " has no usable copy of slot " + slot + " yet",
-				"keep a relay running, and check again in a minute\nif it stays so, add dbname to the standby's primary_conninfo, and see its log"})
+			problems = append(problems, db.Problem{Evidence: "standby " + s.Host + " has no usable copy of slot " + slot + " yet",
+				Fix: "keep a relay running, and check again in a minute\nif it stays so, add dbname to the standby's primary_conninfo, and see its log"})
 		}
 	}
 	return problems, true, nil

@@ -49,7 +49,7 @@ func (postgres) LogRetention(ctx context.Context, query db.Query) (problems []db
 	case failoverSlots:
 		notes = append(notes, "Patroni manages this server; 4.1 keeps the relay's failover slot, but an older release may drop it at a restart; "+PatroniFix+entry)
 	case spared == "false":
-		problems = append(problems, db.Problem{PatroniRisk, PatroniFix + entry})
+		problems = append(problems, db.Problem{Evidence: PatroniRisk, Fix: PatroniFix + entry})
 	default:
 		notes = append(notes, PatroniRisk+"; unless you already have, "+PatroniFix+entry)
 	}

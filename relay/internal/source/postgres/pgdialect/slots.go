@@ -15,8 +15,8 @@ type Slot struct {
 
 // Problem describes the slot for an operator.
 func (s Slot) Problem() db.Problem {
-	return db.Problem{fmt.Sprintf("replication slot %s retains %d MiB of WAL, and its outbox table was dropped", s.Name, s.RetainedBytes>>20),
-		"drop it, before it fills the disk: SELECT pg_drop_replication_slot('" + s.Name + "')"}
+	return db.Problem{Evidence: fmt.Sprintf("replication slot %s retains %d MiB of WAL, and its outbox table was dropped", s.Name, s.RetainedBytes>>20),
+		Fix: "drop it, before it fills the disk: SELECT pg_drop_replication_slot('" + s.Name + "')"}
 }
 
 // retainedBytes is a column for pg_replication_slots.
@@ -46,8 +46,8 @@ func UnlimitedSlots(ctx context.Context, query db.Query) (*db.Problem, error) {
 		gigabytes = max(gigabytes, slot.Int(0))
 	}
 	return &db.Problem{
-		"max_slot_wal_keep_size is unlimited, so while the relays or Kafka are down, the slot of log-only mode retains WAL until the disk is full",
-		"choose a limit below the free disk space and above the WAL of your longest outage; any slot that exceeds it is lost, even a standby's\n" +
+		Evidence: "max_slot_wal_keep_size is unlimited, so while the relays or Kafka are down, the slot of log-only mode retains WAL until the disk is full",
+		Fix: "choose a limit below the free disk space and above the WAL of your longest outage; any slot that exceeds it is lost, even a standby's\n" +
 			"a relay that has lost its slot stops until you resume it from the table, and unpublished events whose rows were deleted are gone\n" +
 			fmt.Sprintf("set it in a managed service's parameters, or as a superuser: ALTER SYSTEM SET max_slot_wal_keep_size = '%dGB'\n", gigabytes) +
 			"SELECT pg_reload_conf()"}, nil
