@@ -53,7 +53,7 @@ type Filter struct {
 }
 
 // EventRow is one row for people: every column but the payload, unless asked for.
-type EventRow struct {
+type EventRow struct { //nolint:revive // Row is the id of one.
 	Event
 	Status      string // the table's own word
 	NextRetryAt time.Time

@@ -58,6 +58,7 @@ const (
 	KindLocalTime // a time without one
 )
 
+// KindOf classifies a column by the type names of all databases.
 func KindOf(c Column) Kind {
 	switch c.Type {
 	case "int2", "int4", "int8", "tinyint", "smallint", "mediumint", "int", "integer", "bigint":
@@ -87,4 +88,5 @@ type Ref struct {
 	Expr string // NULL for a column that is not mapped
 }
 
+// Absent reports whether the column is not mapped.
 func (r Ref) Absent() bool { return r.Expr == "NULL" }

@@ -41,6 +41,7 @@ func IDPart(c Ref, text, hex, utc string) string {
 	return "CASE WHEN " + c.Expr + " IS NOT NULL THEN " + EscapeID(text) + " END"
 }
 
+// UnescapeID is the reverse of EscapeID.
 func UnescapeID(part string) string {
 	switch {
 	case part == "%":
@@ -61,6 +62,7 @@ func IsUUID(text string) bool {
 	return len(text) == 36
 }
 
+// IsHex reports whether a text spells whole bytes in hexadecimal.
 func IsHex(text string) bool { return len(text)%2 == 0 && strings.Trim(text, hexDigits) == "" }
 
 // SplitIDs converts each part of the row ids, and drops the ids that have an invalid part.
@@ -79,6 +81,7 @@ func SplitIDs(key []Ref, rows []event.RowID, convert func(c Ref, part string) (s
 	return keys
 }
 
+// SplitID is SplitIDs for one row. It returns nil if a part is invalid.
 func SplitID(key []Ref, row event.RowID, convert func(c Ref, part string) (string, bool)) []string {
 	if keys := SplitIDs(key, []event.RowID{row}, convert); len(keys) > 0 {
 		return keys[0]
@@ -97,6 +100,7 @@ func IDLiteral(d Dialect, k Kind, part string) (literal string, valid bool) {
 	return d.Literal(part), true
 }
 
+// KeyColumns lists the columns in parentheses.
 func KeyColumns(key []Ref) string {
 	return "(" + Join(key, ", ", func(c Ref) string { return c.Expr }) + ")"
 }

@@ -19,55 +19,57 @@ const BlocksWriters = "when writers can wait for it to finish, run: "
 const NumberLiteral = `-?\d+(\.\d+)?(e[+-]?\d+)?`
 
 // Standard is what at least two databases share. Each dialect embeds it and overrides the rest.
-type Standard struct{}
+type Standard = standard
 
-func (Standard) Quote(name string) string          { return outbox.Postgres.QuoteIdent(name) }
-func (Standard) BytesLiteral(hex string) string    { return "x'" + hex + "'" }
-func (Standard) Param(int) string                  { return "?" }
-func (Standard) Kind(c Column) Kind                { return KindOf(c) }
-func (Standard) AsText(expr string) string         { return "CAST(" + expr + " AS text)" }
-func (Standard) Contains(expr, part string) string { return "instr(" + expr + ", " + part + ") > 0" }
-func (Standard) FitInteger(c Ref, expr string) string {
+type standard struct{}
+
+func (standard) Quote(name string) string          { return outbox.Postgres.QuoteIdent(name) }
+func (standard) BytesLiteral(hex string) string    { return "x'" + hex + "'" }
+func (standard) Param(int) string                  { return "?" }
+func (standard) Kind(c Column) Kind                { return KindOf(c) }
+func (standard) AsText(expr string) string         { return "CAST(" + expr + " AS text)" }
+func (standard) Contains(expr, part string) string { return "instr(" + expr + ", " + part + ") > 0" }
+func (standard) FitInteger(c Ref, expr string) string {
 	if c.Type == "int2" {
 		return "least(" + expr + ", 32767)"
 	}
 	return expr
 }
 
-func (Standard) FitText(_ Ref, expr string) string { return expr }
-func (Standard) ForceIndex(string) string          { return "" }
-func (Standard) ShareLock() string                 { return "" }
-func (Standard) Delete(table, _ string) string     { return "DELETE FROM " + table + " AS t" }
-func (Standard) BindID(_ *[]any, id string) string { return id }
-func (Standard) TableOptions() string              { return "" }
-func (s Standard) IndexTerm(c Column) string       { return s.Quote(c.Name) }
-func (Standard) Unused(string) string              { return "SELECT 1 FROM (SELECT 1) one WHERE FALSE" }
-func (Standard) CurrentUser() string               { return "CURRENT_USER" }
-func (Standard) GrantSchema() string               { return "" }
-func (s Standard) Grantee(user string) string      { return s.Quote(user) }
+func (standard) FitText(_ Ref, expr string) string { return expr }
+func (standard) ForceIndex(string) string          { return "" }
+func (standard) ShareLock() string                 { return "" }
+func (standard) Delete(table, _ string) string     { return "DELETE FROM " + table + " AS t" }
+func (standard) BindID(_ *[]any, id string) string { return id }
+func (standard) TableOptions() string              { return "" }
+func (s standard) IndexTerm(c Column) string       { return s.Quote(c.Name) }
+func (standard) Unused(string) string              { return "SELECT 1 FROM (SELECT 1) one WHERE FALSE" }
+func (standard) CurrentUser() string               { return "CURRENT_USER" }
+func (standard) GrantSchema() string               { return "" }
+func (s standard) Grantee(user string) string      { return s.Quote(user) }
 
-func (Standard) DeleteIDs(from, id string, ids []string, condition string) (string, []any) {
+func (standard) DeleteIDs(from, id string, ids []string, condition string) (string, []any) {
 	return fmt.Sprintf("DELETE FROM %s WHERE %s IN %s AND %s", from, id, Tuple(ids), condition), nil
 }
 
-func (Standard) Upsert(key string, columns ...string) string {
+func (standard) Upsert(key string, columns ...string) string {
 	return "ON CONFLICT (" + key + ") DO UPDATE SET " + Join(columns, ", ", func(c string) string { return c + " = excluded." + c })
 }
 
-func (Standard) Matching(columns []string, rows [][]string) string {
+func (standard) Matching(columns []string, rows [][]string) string {
 	return Tuple(columns) + " IN (" + Join(rows, ", ", Tuple) + ")"
 }
 
-func (Standard) ReserveID(context.Context, Query, Exec, string, string, int64) error { return nil }
-func (Standard) UnreadSlots(context.Context, Query, int64, bool) ([]Problem, error)  { return nil, nil }
-func (Standard) IDRange(context.Context, Query, string, string) ([]Problem, error)   { return nil, nil }
-func (Standard) HiddenCascades(context.Context, Query, string, string) string        { return "" }
+func (standard) ReserveID(context.Context, Query, Exec, string, string, int64) error { return nil }
+func (standard) UnreadSlots(context.Context, Query, int64, bool) ([]Problem, error)  { return nil, nil }
+func (standard) IDRange(context.Context, Query, string, string) ([]Problem, error)   { return nil, nil }
+func (standard) HiddenCascades(context.Context, Query, string, string) string        { return "" }
 
-func (Standard) LogRetention(context.Context, Query) ([]Problem, []string, error) {
+func (standard) LogRetention(context.Context, Query) ([]Problem, []string, error) {
 	return nil, nil, nil
 }
 
-func (Standard) Failover(context.Context, Query, []Standby, bool) ([]Problem, []string, error) {
+func (standard) Failover(context.Context, Query, []Standby, bool) ([]Problem, []string, error) {
 	return nil, nil, nil
 }
 
