@@ -1,7 +1,7 @@
 // Command slim is the PostgreSQL service whose size slim_test.go checks. Its arguments are the relay's settings, as
 // KEY=VALUE. It sends one event through the embedded relay to its own consumer, and prints it and the
 // status codes of the relay's handler.
-package slim
+package main
 
 import (
 	"context"
