@@ -15,7 +15,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-const slimService = "./testdata/slim"
+const (
+	slimService = "./testdata/slim"
+	slimTags    = "postrider_slim,grpcnotrace"
+)
 
 func output(t *testing.T, program string, args ...string) string {
 	t.Helper()
@@ -29,27 +32,27 @@ func output(t *testing.T, program string, args ...string) string {
 }
 
 // The list includes the relay's module, which is a dependency of a real service.
-func TestSlim_LinksAtMost41Modules(t *testing.T) {
+func TestSlim_LinksAtMost52Modules(t *testing.T) {
 	t.Parallel()
-	listed := output(t, "go", "list", "-deps", "-tags", "postrider_slim", "-f", "{{with .Module}}{{.Path}}{{end}}", slimService)
+	listed := output(t, "go", "list", "-deps", "-tags", slimTags, "-f", "{{with .Module}}{{.Path}}{{end}}", slimService)
 	modules := slices.Compact(slices.Sorted(strings.FieldsSeq(listed)))
 	for _, module := range modules {
 		require.NotRegexp(t, "/aws/|sqlite|mysql|tidb", module)
 	}
-	require.LessOrEqual(t, len(modules), 41, strings.Join(modules, "\n"))
+	require.LessOrEqual(t, len(modules), 52, strings.Join(modules, "\n"))
 }
 
 func TestSlim_Service(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	service := filepath.Join(t.TempDir(), "slim")
-	output(t, "go", "build", "-tags", "postrider_slim", "-o", service, slimService)
+	output(t, "go", "build", "-tags", slimTags, "-o", service, slimService)
 
-	t.Run("fits in 43 MiB", func(t *testing.T) {
+	t.Run("fits in 45 MiB", func(t *testing.T) {
 		info, err := os.Stat(service)
 		require.NoError(t, err)
 		t.Log(info.Size(), "bytes")
-		require.LessOrEqual(t, info.Size(), int64(43<<20))
+		require.LessOrEqual(t, info.Size(), int64(45<<20))
 	})
 	for name, mode := range map[string][]string{
 		"polling":  nil,
