@@ -33,7 +33,7 @@ func (c *checker) columns() {
 	if prefix := c.Outbox.EventIDPrefix; len(prefix) > 100 || strings.ContainsFunc(prefix, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		c.bad("outbox.event_id_prefix", "is longer than 100 bytes or contains control characters", `use a short name such as "billing-"`)
 	}
-	if c.Outbox.OnSent != "" && c.Relay.AfterSend != "mark" {
+	if c.Outbox.OnSent != nil && c.Relay.AfterSend != "mark" {
 		c.bad("outbox.on_sent", "applies only to relay.after_send: mark", "remove it")
 	}
 }

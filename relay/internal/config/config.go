@@ -311,16 +311,11 @@ func (c *Config) topicOnlyFromRow() bool {
 	return c.Topic == record.DefaultTopic && c.Outbox.Columns.AggregateType == "" && c.Outbox.Columns.Topic != ""
 }
 
-// Backoff returns the retry rule as the relay takes it, where 0 stands for the default jitter and a
-// negative number for none.
+// Backoff returns the retry rule as the relay takes it.
 func (c *Config) Backoff() event.Backoff {
 	r := c.Relay.Retry
-	b := event.Backoff{
+	return event.Backoff{
 		Initial: r.Backoff.Initial, Factor: r.Backoff.Factor, Max: r.Backoff.Max, Jitter: r.Backoff.Jitter,
 		Schedule: r.Schedule, MaxAttempts: r.MaxAttempts,
 	}
-	if b.Jitter == 0 {
-		b.Jitter = -1
-	}
-	return b
 }

@@ -1,14 +1,13 @@
 package config
 
 import (
-	"encoding/json"
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
-// commaSeparated reports whether a text key also accepts a list. Outbox must stay comparable, so it has no slices.
+// commaSeparated reports whether a text key also accepts a list.
 func commaSeparated(path string) bool {
 	switch path {
 	case "outbox.columns.id", "outbox.columns.event_id", "outbox.columns.message_key", "outbox.order_by", "outbox.states.new", "discover.except",
@@ -51,21 +50,20 @@ func (d *decoder) columnValues(path string, n *node) event.ColumnValues {
 	}
 	d.origins[path] = n.origin
 	if len(n.fields) == 0 {
-		return ""
+		return nil
 	}
-	columns := map[string][]*string{}
+	columns := event.ColumnValues{}
 	for _, f := range n.fields {
 		columns[f.key] = d.values(join(path, showKey(f.key)), f.value)
 	}
-	text, _ := json.Marshal(columns) // strings always encode
-	return event.ColumnValues(text)
+	return columns
 }
 
 // inline is a mapping that is shown as one value, because its keys are not configuration keys.
 type inline pairs
 
-func showColumnValues(text event.ColumnValues) (out inline) {
-	conditions, _ := mapping.Conditions(text) // Load reports the error
+func showColumnValues(columns event.ColumnValues) (out inline) {
+	conditions, _ := mapping.Conditions(columns) // Load reports the error
 	for _, c := range conditions {
 		values := make([]any, len(c.Values))
 		for i, v := range c.Values {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
@@ -33,7 +32,7 @@ func (k key) single() bool {
 	case reflect.Struct:
 		return k.secret()
 	default:
-		return k.typ != reflect.TypeFor[event.ColumnValues]()
+		return true
 	}
 }
 

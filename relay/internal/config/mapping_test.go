@@ -22,7 +22,7 @@ func TestMapping_ListsAndValuesSurvivePrinting(t *testing.T) {
 	want := event.Table{
 		Name: "outbox", AfterSend: "mark", OrderBy: "at, n", States: event.States{New: "false, NULL", Sent: "true"},
 		Columns: event.Columns{ID: "tx, n", EventID: "tx, n", Payload: `body$["a.b"]`, Topic: "last_segment(url)", Status: "done"},
-		Where:   `{"deleted_at":[null],"tenant":["a, b","null"]}`, OnSent: `{"expires":["now + 1d"]}`,
+		Where:   event.ColumnValues{"deleted_at": {nil}, "tenant": {new("a, b"), new("null")}}, OnSent: event.ColumnValues{"expires": {new("now + 1d")}},
 	}
 	require.Equal(t, want, l.Table())
 	again, problems := load(t, l.YAML(false), config.Options{})

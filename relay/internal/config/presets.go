@@ -30,7 +30,7 @@ func (l *Loaded) presetDefaults() {
 		o.Columns.EventID = o.Columns.ID
 	}
 	if l.Relay.AfterSend != "mark" && !l.Origin("outbox.on_sent").given() {
-		o.OnSent = ""
+		o.OnSent = nil
 	}
 	l.debeziumDefaults()
 }

@@ -119,7 +119,7 @@ func TestEventListOffersOnlyMappedFilters(t *testing.T) {
 	})
 	cfg := f.server.Config
 	table := cfg.Table()
-	table.Where = `{"aggregate_type": ["order"]}` // needs the store for mapped tables
+	table.Where = event.ColumnValues{"aggregate_type": {new("order")}} // needs the store for mapped tables
 	foreign, err := tables.Open(t.Context(), drivers.Connect, event.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Table: table, Claim: event.ClaimLanes, Lanes: 1, ReadOnly: true})
 	f.must(err)
 	defer func() { _ = foreign.Close() }()

@@ -55,7 +55,7 @@ func (c commits) relay(t *testing.T) (readsEach float64, waits []time.Duration) 
 				return nil
 			},
 		})
-		r := engine.New(engine.Options{Store: store, Flows: []event.Sink{sink}, AdaptivePolling: true, BatchInterval: c.spacing})
+		r := engine.New(engine.WithDefaults(engine.Options{Store: store, Flows: []event.Sink{sink}, AdaptivePolling: true, BatchInterval: c.spacing}))
 		if c.tailing {
 			r.SetPollInterval(500 * time.Millisecond)
 		}

@@ -18,10 +18,13 @@ import (
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
-// Options configures a Relay. Store and Flows are required.
+// MaxBlockedKeys is a relay's Options.MaxBlockedKeys.
+const MaxBlockedKeys = 50_000
+
+// Options configures a Relay. It has no defaults, because the configuration has them.
 type Options struct {
 	Store event.Store
-	Claim event.ClaimMode // defaults to ClaimSingle
+	Claim event.ClaimMode
 	// Lanes and LaneCount are required with ClaimLanes.
 	Lanes     event.Lanes
 	LaneCount int32
@@ -34,13 +37,13 @@ type Options struct {
 	Router record.Router
 	Encode record.Encoder
 	Retry  event.Backoff
-	OnDead string // OnDeadHold (default) or OnDeadSkip
+	OnDead string // OnDeadHold or OnDeadSkip
 	// DeadLetterTopic, when set, also gets a copy of each event that becomes DEAD.
 	DeadLetterTopic string
 
-	Batch        int           // events per batch; defaults to 3000
-	BatchBytes   int64         // bytes per batch; defaults to 8 MiB
-	PollInterval time.Duration // longest pause when idle; defaults to 500 ms
+	Batch        int           // events per batch
+	BatchBytes   int64         // bytes per batch
+	PollInterval time.Duration // longest pause when idle
 	// BacklogBatch lets a Write join several reads of a backlog, up to this many events.
 	BacklogBatch int
 	// PromptMarks says that someone else holds a key back until its rows are marked.
@@ -49,60 +52,22 @@ type Options struct {
 	BatchInterval time.Duration
 	// AdaptivePolling polls more often than PollInterval if an empty read is cheap, above all after recent events.
 	AdaptivePolling bool
-	// MaxBlockedKeys bounds the gate's memory: with this many blocked keys, new events wait. Defaults to 50,000.
+	// MaxBlockedKeys bounds the gate's memory: with this many blocked keys, new events wait.
 	MaxBlockedKeys int
 	// ClaimTimeout is the Store's (claim: rows). An event whose claim is older than half of it is returned unsent.
-	// Defaults to 60 s.
 	ClaimTimeout time.Duration
 	// DrainTimeout bounds the wait for in-flight records at shutdown, and for those of a lane's previous assignment
-	// when it is assigned again. Defaults to 30 s.
+	// when it is assigned again.
 	DrainTimeout time.Duration
 	// UntilDrained ends Run once nothing is due and nothing is in flight. Events that wait for an unavailable
 	// destination or for another relay's claim count as in flight. Those that wait for their next attempt do not. If
 	// rows cannot be marked and nothing has moved for DrainTimeout, Run returns a SetupError that names them.
 	UntilDrained bool
 
-	Hooks  event.Hooks  // defaults to none
-	Logger *slog.Logger // defaults to silence
+	Hooks  event.Hooks
+	Logger *slog.Logger
 	// Shared holds the memory that the outboxes of a list divide. It is nil for an outbox that has its process to itself.
 	Shared *share.Set
-}
-
-func (o Options) withDefaults() Options {
-	if o.Claim == "" {
-		o.Claim = event.ClaimSingle
-	}
-	if o.Router.Default.Empty() {
-		o.Router.Default = record.MustTemplate(record.DefaultTopic)
-	}
-	if o.Claim != event.ClaimLanes {
-		o.LaneCount = 0
-	}
-	if o.Batch <= 0 {
-		o.Batch = 3000
-	}
-	if o.BatchBytes <= 0 {
-		o.BatchBytes = 8 << 20
-	}
-	if o.PollInterval <= 0 {
-		o.PollInterval = 500 * time.Millisecond
-	}
-	if o.MaxBlockedKeys <= 0 {
-		o.MaxBlockedKeys = 50_000
-	}
-	if o.ClaimTimeout <= 0 {
-		o.ClaimTimeout = 60 * time.Second
-	}
-	if o.DrainTimeout <= 0 {
-		o.DrainTimeout = 30 * time.Second
-	}
-	if o.Hooks == nil {
-		o.Hooks = noHooks{}
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	return o
 }
 
 // ErrOwnershipLost ends Run when the relay loses the table lock. Acknowledged events were marked if the database
@@ -126,7 +91,9 @@ type Relay struct {
 
 // New creates a relay. Nothing runs or connects before Run.
 func New(o Options) *Relay {
-	o = o.withDefaults()
+	if o.Claim != event.ClaimLanes {
+		o.LaneCount = 0
+	}
 	r := &Relay{o: o, wake: make(chan struct{}, wakeBuffer)}
 	store := o.Store
 	// The budget is three batches: one being read, one in flight, one being marked. Two flows split each read, and need
@@ -305,12 +272,3 @@ func (r *Relay) closeAll(ctx context.Context) {
 		_ = r.o.Lanes.Run(ended, r.owner)
 	}
 }
-
-type noHooks struct{}
-
-func (noHooks) Sent(*event.Event, event.Receipt, time.Duration, time.Duration) {}
-func (noHooks) Failed(*event.Event, *event.Failure, event.State)               {}
-func (noHooks) Lost(int)                                                       {}
-func (noHooks) Reclaimed(int)                                                  {}
-func (noHooks) LanesOwned(int)                                                 {}
-func (noHooks) Fenced(int)                                                     {}

@@ -86,7 +86,7 @@ func (r *rig) run() *life {
 		o.Store = r.wrap(l.store)
 	}
 	l.produce(r, &o)
-	l.Relay = engine.New(o)
+	l.Relay = engine.New(engine.WithDefaults(o))
 	ctx, cancel := context.WithCancel(context.Background())
 	l.stop = cancel
 	ended := make(chan struct{})

@@ -69,7 +69,7 @@ func (s *growingSink) drain(t *testing.T) func(prefix string, events int) []int 
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- engine.New(r.opts).Run(ctx) }()
+	go func() { done <- engine.New(engine.WithDefaults(r.opts)).Run(ctx) }()
 	t.Cleanup(func() {
 		stop()
 		require.NoError(t, <-done)

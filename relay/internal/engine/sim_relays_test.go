@@ -53,7 +53,7 @@ func (w *world) open(slot, life int, drained bool) *session {
 		DrainTimeout: w.drain, UntilDrained: drained, Hooks: hooks{w}, Logger: s.logger(),
 	}
 	s.produce(&o)
-	s.relay = engine.New(o)
+	s.relay = engine.New(engine.WithDefaults(o))
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stop = cancel
 	go func() {

@@ -11,5 +11,5 @@ func unstarted(o Options) *Relay {
 	if o.Flows == nil {
 		o.Flows = []event.Sink{new(relaytest.FakeSink)}
 	}
-	return New(o)
+	return New(WithDefaults(o))
 }

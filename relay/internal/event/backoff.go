@@ -1,21 +1,22 @@
 package event
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
-// Backoff says how long a FAILED event waits before its next attempt, and after how many attempts it
-// is given up. The zero value waits 1 s, doubling to 5 min, with a jitter of 20 %, for 16 attempts.
+// Backoff says how long a FAILED event waits before its next attempt, and after how many attempts it is given up.
 type Backoff struct {
-	Initial time.Duration // first wait; defaults to 1 s
-	Factor  float64       // growth a step; defaults to 2
-	Max     time.Duration // longest wait; defaults to 5 min
-	Jitter  float64       // share of the wait that is random, 0 to 1; negative means none; defaults to 0.2
+	Initial time.Duration // first wait
+	Factor  float64       // growth a step; at least 1
+	Max     time.Duration // longest wait
+	Jitter  float64       // share of the wait that is random, 0 to 1
 
 	// Schedule, when set, replaces the exponential steps: the wait after the first, second, … failure.
 	// After the last step the event is DEAD, so MaxAttempts is one more than its length.
 	Schedule []time.Duration
 
-	// MaxAttempts is the number of rejections after which an event is DEAD; defaults to 16. Ignored with
-	// a Schedule.
+	// MaxAttempts is the number of rejections after which an event is DEAD. It is ignored with a Schedule.
 	MaxAttempts int
 }
 
@@ -28,42 +29,9 @@ func (b Backoff) Next(attempts int, draw float64) (time.Duration, bool) {
 		}
 		return b.Schedule[attempts-1], true
 	}
-	limit := b.MaxAttempts
-	if limit <= 0 {
-		limit = 16
-	}
-	if attempts >= limit {
+	if attempts >= b.MaxAttempts {
 		return 0, false
 	}
-	return b.wait(attempts, draw), true
-}
-
-func (b Backoff) wait(attempts int, draw float64) time.Duration {
-	initial, factor, longest, jitter := b.Initial, b.Factor, b.Max, b.Jitter
-	if initial <= 0 {
-		initial = time.Second
-	}
-	if factor < 1 {
-		factor = 2
-	}
-	if longest <= 0 {
-		longest = 5 * time.Minute
-	}
-	switch {
-	case jitter < 0:
-		jitter = 0
-	case jitter == 0:
-		jitter = 0.2
-	case jitter > 1:
-		jitter = 1
-	}
-	d := float64(initial)
-	for range attempts - 1 {
-		if d *= factor; d >= float64(longest) {
-			break
-		}
-	}
-	d = min(d, float64(longest))
-	// Jitter shortens only, so that Max stays the longest wait.
-	return time.Duration(d * (1 - jitter*draw))
+	wait := min(float64(b.Initial)*math.Pow(b.Factor, float64(attempts-1)), float64(b.Max))
+	return time.Duration(wait * (1 - b.Jitter*draw)), true // Jitter only shortens, so that Max stays the longest wait.
 }

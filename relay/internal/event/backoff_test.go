@@ -10,7 +10,7 @@ import (
 
 func TestBackoff_Default(t *testing.T) {
 	t.Parallel()
-	var b Backoff
+	b := Backoff{Initial: time.Second, Factor: 2, Max: 5 * time.Minute, Jitter: 0.2, MaxAttempts: 16}
 	want := []time.Duration{1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300, 300, 300, 300, 300}
 	for i, w := range want {
 		got, more := b.Next(i+1, 0)
@@ -42,14 +42,13 @@ func TestBackoff_Jitter(t *testing.T) {
 		jitter, draw float64
 		want         time.Duration
 	}{
-		{0, 0.5, 9 * time.Second}, // the default share, 20 %
-		{0, 0, 10 * time.Second},
-		{-1, 0.99, 10 * time.Second},
+		{0.2, 0.5, 9 * time.Second},
+		{0.2, 0, 10 * time.Second},
+		{0, 0.99, 10 * time.Second},
 		{0.5, 0.5, 7500 * time.Millisecond},
 		{1, 0.5, 5 * time.Second},
-		{7, 0.5, 5 * time.Second}, // more than all of it is all of it
 	} {
-		got, _ := Backoff{Initial: 10 * time.Second, Jitter: c.jitter}.Next(1, c.draw)
+		got, _ := Backoff{Initial: 10 * time.Second, Factor: 2, Max: time.Minute, Jitter: c.jitter, MaxAttempts: 2}.Next(1, c.draw)
 		require.Equal(t, c.want, got, "jitter %v draw %v", c.jitter, c.draw)
 	}
 }
@@ -60,25 +59,21 @@ func TestBackoff_OnlyShortens(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		b := Backoff{
-			Initial:     time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "initial")),
-			Factor:      rapid.Float64Range(0, 10).Draw(t, "factor"),
-			Max:         time.Duration(rapid.Int64Range(0, int64(24*time.Hour)).Draw(t, "max")),
-			Jitter:      rapid.Float64Range(-1, 2).Draw(t, "jitter"),
+			Initial:     time.Duration(rapid.Int64Range(1, int64(time.Hour)).Draw(t, "initial")),
+			Factor:      rapid.Float64Range(1, 10).Draw(t, "factor"),
+			Max:         time.Duration(rapid.Int64Range(1, int64(24*time.Hour)).Draw(t, "max")),
+			Jitter:      rapid.Float64Range(0, 1).Draw(t, "jitter"),
 			MaxAttempts: 1 << 30,
 		}
 		n := rapid.IntRange(1, 10_000).Draw(t, "attempts")
 		draw := rapid.Float64Range(0, 0.999).Draw(t, "draw")
 		plain := b
-		plain.Jitter = -1
+		plain.Jitter = 0
 		longest, _ := plain.Next(n, 0)
 		got, more := b.Next(n, draw)
 		require.True(t, more)
 		require.LessOrEqual(t, got, longest)
 		require.GreaterOrEqual(t, got, time.Duration(0))
-		limit := b.Max
-		if limit == 0 {
-			limit = 5 * time.Minute
-		}
-		require.LessOrEqual(t, longest, limit)
+		require.LessOrEqual(t, longest, b.Max)
 	})
 }

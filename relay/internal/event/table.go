@@ -43,9 +43,8 @@ type Table struct {
 	ExtraColumns string
 }
 
-// ColumnValues is a JSON object that maps column names to arrays of strings and nulls: {"Version":["v1",null]}.
-// It is text so that Table is comparable.
-type ColumnValues string
+// ColumnValues maps column names to values. nil stands for NULL.
+type ColumnValues map[string][]*string
 
 // Columns maps the logical columns to the table's. Empty means that the table has no such column.
 // A value may list alternatives separated by "|": the first that exists is taken ("next_retry_at|next_retry_time").

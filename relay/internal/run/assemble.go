@@ -183,6 +183,7 @@ func (a *app) engineOptions() engine.Options {
 		ClaimTimeout:    c.Relay.ClaimTimeout,
 		DrainTimeout:    c.Relay.ShutdownTimeout,
 		UntilDrained:    a.o.UntilDrained,
+		MaxBlockedKeys:  engine.MaxBlockedKeys,
 		SpreadFrom:      engine.SpreadFrom,
 		Logger:          a.log,
 		Shared:          c.Shared,

@@ -81,7 +81,7 @@ func (x *exporter) checkMapping() error {
 			keys = append(keys, "outbox.columns."+c.Name)
 		}
 	}
-	if x.Outbox.Where != "" {
+	if x.Outbox.Where != nil {
 		keys = append(keys, "outbox.where")
 	}
 	if keys == nil {

@@ -247,7 +247,7 @@ func (d *departure) settlePublished(ctx context.Context, st SourceStatus, action
 
 func (s *logSource) published(rows *table.Unmarked, parked *sqlstore.Admin, find Finder, notPassed func(context.Context) (map[string]bool, error)) *publishedRows {
 	p := &publishedRows{rows: rows, parked: parked, notPassed: notPassed, unrecorded: map[string]bool{}}
-	if s.cfg.Outbox.Where != "" {
+	if s.cfg.Outbox.Where != nil {
 		p.find = find
 		if find == nil {
 			p.find = func(context.Context, func(func(*event.EventRow) error) error) (map[string]bool, error) {

@@ -67,7 +67,7 @@ func TestMarkers_OfAnyTypeSelectOnlyUnsentRows(t *testing.T) {
 		} {
 			d.exec("DROP TABLE IF EXISTS box", "CREATE TABLE box (id CHAR(5) PRIMARY KEY, owner INT, mark "+c.columnType+", expires {time})",
 				fmt.Sprintf("INSERT INTO box VALUES ('old', 1, %s, NULL), ('new', 1, %s, NULL), ('other', 2, %[2]s, NULL)", c.sent, c.unsent))
-			table := event.Table{OrderBy: "id", States: c.states, Where: `{"owner":["1"]}`, OnSent: `{"expires":["now + 24h"]}`,
+			table := event.Table{OrderBy: "id", States: c.states, Where: event.ColumnValues{"owner": {new("1")}}, OnSent: event.ColumnValues{"expires": {new("now + 24h")}},
 				Columns: event.Columns{ID: "id", Payload: "id", Status: "mark"}}
 			clock, ahead := "expires", 24*time.Hour
 			if c.states.New == "" {

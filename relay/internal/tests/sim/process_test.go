@@ -47,9 +47,11 @@ func (w *world) open(slot, life int) *process {
 	p.stop = cancel
 	inner := w.openStore(ctx, relayName)
 	p.store = newStore(p, inner)
+	usual := config.Default()
 	o := engine.Options{
+		Router: usual.Router(), BatchBytes: int64(usual.Relay.BatchBytes), PollInterval: usual.Relay.PollInterval, MaxBlockedKeys: engine.MaxBlockedKeys,
 		Store: p.store, Claim: event.ClaimLanes, LaneCount: w.lanes, OnDead: w.onDead,
-		Retry: event.Backoff{Initial: time.Second, Max: 4 * time.Second, MaxAttempts: w.attempts},
+		Retry: event.Backoff{Initial: time.Second, Factor: 2, Max: 4 * time.Second, Jitter: 0.2, MaxAttempts: w.attempts},
 		Batch: w.batch, DrainTimeout: w.drain, Hooks: hooks{p}, Logger: w.log.logger(p.name),
 	}
 	if w.deadTopic {

@@ -1,6 +1,8 @@
 package mapping
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/event"
@@ -21,5 +23,6 @@ func (c Catalog) IsModulith() bool {
 
 // IgnoresListeners reports whether a mapping neither selects rows by their listener, nor gives each listener a topic.
 func IgnoresListeners(t event.Table) bool {
-	return !strings.Contains(strings.ToLower(string(t.Where)+t.Columns.Topic), ListenerColumn)
+	used := strings.Join(append(slices.Collect(maps.Keys(t.Where)), t.Columns.Topic), " ")
+	return !strings.Contains(strings.ToLower(used), ListenerColumn)
 }

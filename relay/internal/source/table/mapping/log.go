@@ -27,7 +27,7 @@ type Log struct {
 // ResolveLog is Resolve without the columns that only marking needs, so that changes to them cannot stop a stream.
 func ResolveLog(t event.Table, catalog Catalog) (*Log, error) {
 	c, updatedAt := &t.Columns, t.Columns.UpdatedAt
-	c.RetryCount, c.UpdatedAt, c.KafkaTopic, c.KafkaPartition, c.KafkaOffset, t.OnSent = "", "", "", "", "", ""
+	c.RetryCount, c.UpdatedAt, c.KafkaTopic, c.KafkaPartition, c.KafkaOffset, t.OnSent = "", "", "", "", "", nil
 	MakeOptional(&c.LastError, &c.SentAt, &c.NextRetryAt)
 	m, err := Resolve(t, catalog)
 	if err != nil {

@@ -108,7 +108,7 @@ func extended(t event.Table, computed func(spec string) bool) bool {
 			return true
 		}
 	}
-	if t.OrderBy != "" || t.Where != "" || t.OnSent != "" || t.ExtraColumns != "" || c.ContentType != "" {
+	if t.OrderBy != "" || t.Where != nil || t.OnSent != nil || t.ExtraColumns != "" || c.ContentType != "" {
 		return true
 	}
 	if c.Status == "" {

@@ -87,7 +87,7 @@ func TestCAPWithCamelCaseNullHeaderAndNoKey(t *testing.T) {
 
 func TestLogSkipsSentAndExcludedRows(t *testing.T) {
 	table := event.Table{Columns: event.Columns{ID: "tenant, done", Payload: "tenant", Status: "done", EventID: "tenant"},
-		States: event.States{New: "false, NULL", Sent: "true"}, Where: `{"tenant":["eu",null]}`}
+		States: event.States{New: "false, NULL", Sent: "true"}, Where: event.ColumnValues{"tenant": {new("eu"), nil}}}
 	for row, want := range map[[2]string]bool{{"eu", "0"}: true, {Null, Null}: true, {"eu", "1"}: false, {"EU", "false"}: false} {
 		e, err := eventOf(table, map[string]string{"tenant": row[0], "done": row[1]})
 		require.NoError(t, err)
@@ -97,7 +97,7 @@ func TestLogSkipsSentAndExcludedRows(t *testing.T) {
 }
 
 func TestResolveNamesEveryMissingColumn(t *testing.T) {
-	_, err := eventOf(event.Table{Columns: event.Columns{ID: "id, a", Payload: "b$.x"}, OrderBy: "c", Where: `{"d":["1"]}`}, sampleRow)
+	_, err := eventOf(event.Table{Columns: event.Columns{ID: "id, a", Payload: "b$.x"}, OrderBy: "c", Where: event.ColumnValues{"d": {new("1")}}}, sampleRow)
 	require.ErrorContains(t, err, `"a" for id, "b" for payload, "c" for order_by, "d" for where`)
 
 	_, err = Resolve(event.Table{Columns: Presets["postrider"].Columns}, CatalogOf("t", strings.Fields("Id Name Content Added ExpiresAt StatusName")))

@@ -83,7 +83,7 @@ var Presets = map[string]Preset{
 		},
 		States:  event.States{New: "Scheduled, Failed", Sent: "Succeeded"},
 		OrderBy: "Added", // each application instance generates its own ids
-		OnSent:  `{"ExpiresAt":["now + 24h"]}`,
+		OnSent:  event.ColumnValues{"ExpiresAt": {new("now + 24h")}},
 	},
 	// The completion date is the marker because only version 2 of the schema has a status.
 	SpringModulith: {
@@ -92,7 +92,7 @@ var Presets = map[string]Preset{
 			ID: "id", EventID: "id", EventType: "event_type", Payload: "serialized_event",
 			CreatedAt: "publication_date", SentAt: "completion_date",
 		},
-		OnSent:   `{"status?":["COMPLETED"]}`,
+		OnSent:   event.ColumnValues{"status?": {new("COMPLETED")}},
 		HasOrder: true,
 	},
 	// With database-generated ids, the table has a dbid and leaves id empty.

@@ -52,7 +52,7 @@ func TestEventIDThatMarkingChangesIsRefused(t *testing.T) {
 		"flag":    {Columns: event.Columns{ID: "id", EventID: "flag", Status: "flag"}, States: event.States{New: "false"}},
 		"sent":    {Columns: event.Columns{ID: "id, sent", Status: "flag", SentAt: "sent"}, States: event.States{New: "false"}},
 		"changed": {Columns: event.Columns{ID: "id", EventID: "uid, changed", SentAt: "sent", UpdatedAt: "changed"}},
-		"token":   {Columns: event.Columns{ID: "id", EventID: "coalesce(token, uid)", SentAt: "sent"}, OnSent: `{"token":[null]}`},
+		"token":   {Columns: event.Columns{ID: "id", EventID: "coalesce(token, uid)", SentAt: "sent"}, OnSent: event.ColumnValues{"token": {nil}}},
 	} {
 		_, err := resolveIDs(table)
 		require.ErrorContains(t, err, `column "`+column+`"`)
@@ -65,7 +65,7 @@ func TestEventIDThatMarkingChangesIsRefused(t *testing.T) {
 }
 
 func TestEventIDMayComeFromADocumentThatMarkingClears(t *testing.T) {
-	_, err := Resolve(event.Table{Columns: event.Columns{ID: "id", EventID: "doc$.id", Payload: "doc$.data", SentAt: "sent"}, OnSent: `{"doc":[null]}`},
+	_, err := Resolve(event.Table{Columns: event.Columns{ID: "id", EventID: "doc$.id", Payload: "doc$.data", SentAt: "sent"}, OnSent: event.ColumnValues{"doc": {nil}}},
 		CatalogOf("t", []string{"id", "doc", "sent"}))
 	require.NoError(t, err)
 }

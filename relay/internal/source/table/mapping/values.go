@@ -1,8 +1,6 @@
 package mapping
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -76,12 +74,8 @@ func split(list string) []string {
 	return parts
 }
 
-// Conditions decodes text, sorted by column.
-func Conditions(text event.ColumnValues) (conditions []Condition, err error) {
-	var columns map[string][]*string
-	if text != "" && json.Unmarshal([]byte(text), &columns) != nil {
-		return nil, errors.New("is not a JSON object whose members are arrays of strings")
-	}
+// Conditions checks the columns, and sorts them by name.
+func Conditions(columns event.ColumnValues) (conditions []Condition, err error) {
 	for _, name := range slices.Sorted(maps.Keys(columns)) {
 		if err := checkColumn(name); err != nil {
 			return nil, fmt.Errorf("%q %w", name, err)
@@ -104,8 +98,8 @@ func Conditions(text event.ColumnValues) (conditions []Condition, err error) {
 
 var nowPlus = regexp.MustCompile(`(?i)^(?:now|current_timestamp)(?:\(\))?\s*([+-].*)?$`)
 
-func assignments(text event.ColumnValues) (list []Assignment, err error) {
-	conditions, err := Conditions(text)
+func assignments(columns event.ColumnValues) (list []Assignment, err error) {
+	conditions, err := Conditions(columns)
 	for _, c := range conditions {
 		if len(c.Values) > 1 {
 			return nil, fmt.Errorf("has more than one value for column %q", c.Column)
