@@ -13,13 +13,13 @@ func (c *checker) relay() {
 	c.source()
 	c.choice("relay.claim", string(r.Claim), []string{string(event.ClaimSingle), string(event.ClaimLanes), string(event.ClaimRows)})
 	within(c, "relay.lanes", r.Lanes, 1, 1000)
-	if r.MinActive != 0 { // A Relay built in Go may leave it out.
+	if r.MinActive != 0 { // 0 means the default.
 		within(c, "relay.min_active", r.MinActive, 1, 1000)
 	}
 	within(c, "relay.flows", r.Flows, 1, 16)
 	c.duration("relay.session_timeout", r.SessionTimeout, time.Second, 30*time.Minute)
 	c.choice("relay.delivery", r.Delivery, []string{AtLeastOnce, ExactlyOnce})
-	if r.TransactionProtocol != "" { // a Relay built in Go may leave it out
+	if r.TransactionProtocol != "" {
 		c.choice("relay.transaction_protocol", r.TransactionProtocol, []string{"auto", TransactionsV1})
 	}
 	if r.Delivery == ExactlyOnce && r.Claim != event.ClaimLanes {

@@ -21,7 +21,6 @@ func (c *Config) ChoosesPartitioner() bool {
 
 func (c *checker) partitioner() {
 	const key = "record.partitioner"
-	// A program that fills in Record by itself may leave the field empty.
 	name := cmp.Or(c.Record.Partitioner, string(partitioner.Murmur2))
 	if meant := string(otherPartitionerNames[strings.ToLower(name)]); meant != "" && meant != name {
 		c.bad(key, show(name)+" is not recognized", "did you mean "+meant+"?")

@@ -20,10 +20,9 @@ type Protect struct {
 	Shared string
 }
 
-// rulesNotLoaded keeps a relay that is assembled by hand from ignoring protect.rules.
+// rulesNotLoaded stands in until package encoder has loaded the rules, so that they cannot be skipped.
 func rulesNotLoaded(*event.Event) ([]byte, *event.Failure) {
-	return nil, &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_NOT_PROTECTED", Text: "protect.rules is set, but the encoder does not apply it",
-		Hint: "use app.Embed, or set Encoder.Transform"}
+	return nil, &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_NOT_PROTECTED", Text: "protect.rules is set, but the encoder does not apply it"}
 }
 
 // checkKeep refuses an empty keep list, which would keep every field. The exception is a rule that spells out

@@ -82,10 +82,9 @@ func (r *Record) converts() bool {
 		len(r.Headers.Omit) > 0 || len(r.columns()) > 0
 }
 
-// notConverted keeps a relay that is assembled by hand from ignoring the record settings.
+// notConverted stands in until package encoder has read the columns' types.
 func notConverted(*event.Event, *event.Record) *event.Failure {
-	return &event.Failure{Class: event.ClassPermanent, Code: "RECORD_NOT_CONVERTED", Text: "the record settings name formats or columns, but the encoder does not apply them",
-		Hint: "use app.Embed, or set Encoder.Convert"}
+	return &event.Failure{Class: event.ClassPermanent, Code: "RECORD_NOT_CONVERTED", Text: "the record settings name formats or columns, but the encoder does not apply them"}
 }
 
 // placedColumn is a column that the record settings name, and the key that names it.

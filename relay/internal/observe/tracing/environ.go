@@ -44,6 +44,7 @@ func collectorURL(configured string) (*url.URL, error) {
 		return nil, fmt.Errorf("%s is not an HTTP URL; use the form http://collector:4318", name)
 	}
 	if name != "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT" && !strings.HasSuffix(u.Path, "/v1/traces") {
+		u.Path = cmp.Or(u.Path, "/") // Otherwise the joined path would be relative.
 		u = u.JoinPath("v1/traces")
 	}
 	return u, nil
