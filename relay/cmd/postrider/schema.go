@@ -163,7 +163,7 @@ func (c *cli) printTarget(name string, flags layoutFlags, only []schema.Part) (d
 	return d, layout, err
 }
 
-// schemaLayout returns where outbox.table puts the outbox. A mapped table belongs to the application.
+// schemaLayout returns where outbox.table puts the outbox.
 func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (schema.Layout, error) {
 	if flags.partitioned && slices.Contains(only, schema.Inbox) {
 		return schema.Layout{}, &usageError{thing: "--partitioned", reason: "a partitioned inbox could not detect duplicates", next: "omit --partitioned or --only"}
@@ -176,12 +176,7 @@ func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, flags layout
 	if err != nil || slices.Contains(only, schema.Inbox) {
 		return schema.Layout{}, err
 	}
-	table := loaded.Table()
-	if !table.Own {
-		c.talk("table %q is mapped (outbox.preset, columns or states); schema commands cover only Postrider's own tables, under their default names", table.Name)
-		return schema.Layout{Payload: payloadType, Partitioned: flags.partitioned}, nil
-	}
-	layout := schema.Layout{OutboxTable: table.Name, Payload: payloadType, Partitioned: flags.partitioned}
+	layout := schema.Layout{OutboxTable: loaded.Outbox.Table, Payload: payloadType, Partitioned: flags.partitioned}
 	if err := layout.Validate(d); err != nil {
 		return layout, &usageError{thing: "outbox.table", reason: err.Error(), next: "choose another name"}
 	}

@@ -18,7 +18,7 @@ func (c *cli) schemaPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFl
 	case flags.partitioned:
 		err = &usageError{thing: "--partitioned", reason: "the outbox table is mapped, so it is not created", next: "omit --partitioned"}
 	case len(only) == 0:
-		c.talk("table %q is mapped and is not altered; for the inbox tables, add --only inbox", loaded.Table().Name)
+		c.talk("table %q is mapped (by outbox.preset, columns or states) and is neither created nor altered; for the inbox tables, add --only inbox", loaded.Table().Name)
 	}
 	return p, err
 }

@@ -31,9 +31,10 @@ func TestUnusableConsumerSettingsAreRejected(t *testing.T) {
 	}
 }
 
-func TestOtherVariablesAboutConsumersAreRejected(t *testing.T) {
-	for _, variable := range []string{"=3", "_IMAGE=shop", "_GROUP=points"} {
-		_, err := loadConsumers(variable)
-		require.ErrorContains(t, err, "POSTRIDER_CONSUMERS", variable)
+func TestOtherVariablesAboutConsumersStayIgnored(t *testing.T) {
+	for _, variable := range []string{"_IMAGE=shop", "_GROUP=points", "_REPORTS_TOPICS=orders"} {
+		loaded, err := loadConsumers(variable)
+		require.NoError(t, err, variable)
+		require.Empty(t, loaded.Consumers.Groups)
 	}
 }

@@ -173,19 +173,21 @@ func (e *environment) unknown(name string, known map[string]key) {
 	rest := strings.TrimPrefix(name, environPrefix)
 	first, _, _ := strings.Cut(rest, "_")
 	var names []string
-	meant := spelling.Nearest(first, []string{"KAFKA"}) != "" || // Its properties are not among the keys.
-		strings.Contains(e.values[name], "event_type") // Field rules must not be lost, whatever their name.
+	meant := spelling.Nearest(first, []string{"KAFKA"}) != "" // Its properties are not among the keys.
 	for _, variable := range slices.Sorted(maps.Keys(known)) {
 		if meant = meant || strings.HasPrefix(name, variable+"_"); known[variable].String() != "http.auth" { // close to HTTP_PORT
 			names = append(names, strings.TrimPrefix(variable, environPrefix))
 		}
 	}
-	switch near := spelling.Nearest(rest, names); {
-	case near != "":
-		e.bad(name, "", "unknown variable", "did you mean "+environPrefix+near+"?")
-	case meant:
-		e.bad(name, "", "unknown variable", "`postrider config init --annotated` lists the keys; variable names are "+environPrefix+" plus the key in upper case with underscores")
-	default:
+	near, next := spelling.Nearest(rest, names), "`postrider config init --annotated` lists the keys; variable names are "+environPrefix+" plus the key in upper case with underscores"
+	if near != "" {
+		meant, next = meant || spelling.Distance(rest, near) <= 3, "did you mean "+environPrefix+near+"?"
+	}
+	// A service that shares the environment has settings for its own consumers, as the Spring starter does.
+	// Field rules must not be lost, whatever their name.
+	if meant && !strings.HasPrefix(rest, "CONSUMER") || strings.Contains(e.values[name], "event_type") {
+		e.bad(name, "", "unknown variable", next)
+	} else {
 		e.notices = append(e.notices, name+": not a setting, ignored")
 	}
 }

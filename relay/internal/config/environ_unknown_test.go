@@ -12,7 +12,7 @@ import (
 
 func TestAVariableInAnySectionMustBeASetting(t *testing.T) {
 	t.Parallel()
-	for name := range strings.FieldsSeq("SCHEMA_REGISTRY SCHEMA_REGISTRY_HOST SCHEMA_REGISTRY_USERNAME SCHEMA_REGISTRY_FILE CATALOG_URL CONSUMERS_TOPICS " +
+	for name := range strings.FieldsSeq("SCHEMA_REGISTRY SCHEMA_REGISTRY_HOST SCHEMA_REGISTRY_USERNAME SCHEMA_REGISTRY_FILE CATALOG_URL " +
 		"ROUTE TOPICS KAFAK_SASL_MECHANISM") {
 		_, problems := load(t, "", config.Options{Environ: []string{"POSTRIDER_" + name + "=http://public"}})
 		assert.Contains(t, problems, "POSTRIDER_"+name+": ")

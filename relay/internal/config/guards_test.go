@@ -69,7 +69,8 @@ func TestExpansionIsLimited(t *testing.T) {
 func TestVariablesOfOtherToolsAreIgnored(t *testing.T) {
 	t.Parallel()
 	for _, name := range strings.Fields("PROJECT_ID PROJECT_DIR PRODUCT_NAME TRACKING_ID TRADING_DESK SCHEMA SCHEMAS SCHEME SCHEMA_NAME SCHEMA_FILE DISCORD_TOKEN " +
-		"HOME VERSION IMAGE TAG URL HOST ENV") {
+		"HOME VERSION IMAGE TAG URL HOST ENV CONSUMER_GROUP " +
+		"GROUP START CONCURRENCY CONTINUE_ON_LOSS CREATE_TOPICS IGNORED_TYPES INITIALIZE_SCHEMA KEY_FILE ON_FAILURE RETRY_FOR UNKNOWN_TYPE_FOR") {
 		l, problems := load(t, "", config.Options{Environ: []string{"POSTRIDER_" + name + "=shop"}})
 		if assert.Empty(t, problems) {
 			assert.Equal(t, []string{"POSTRIDER_" + name + ": not a setting, ignored"}, l.Notices)

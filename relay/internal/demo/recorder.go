@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
+	"regexp"
 	"sync"
 	"time"
 
@@ -67,9 +67,12 @@ func clientOptions(addr, id string) []kgo.Opt {
 	}
 }
 
+// internalTopics are those of Kafka, the relay and its console, which hold no events.
+var internalTopics = regexp.MustCompile(`^_|` + regexp.QuoteMeta(event.ControlSuffix) + `$`)
+
 func newRecorder(addr string, b *book, first func()) (*recorder, error) {
 	client, err := kgo.NewClient(append(clientOptions(addr, "recorder"),
-		kgo.ConsumeRegex(), kgo.ConsumeTopics(`^[^_]`), kgo.ConsumeExcludeTopics(`\.postrider$`), // all but the topics of Kafka itself and of the relay
+		kgo.ConsumeRegex(), kgo.ConsumeTopics("."), kgo.ConsumeExcludeTopics(internalTopics.String()),
 		kgo.MetadataMaxAge(10*time.Second), // finds a topic that nobody expected
 	)...)
 	if err != nil {
@@ -155,7 +158,7 @@ func (r *recorder) ends(ctx context.Context) (map[topicPartition]int64, error) {
 	}
 	ends := map[topicPartition]int64{}
 	listed.Each(func(o kadm.ListedOffset) {
-		if !strings.HasPrefix(o.Topic, "_") && o.Topic != event.ControlTopic(outboxName) {
+		if !internalTopics.MatchString(o.Topic) {
 			ends[topicPartition{o.Topic, o.Partition}] = o.Offset
 		}
 		if o.Err != nil {

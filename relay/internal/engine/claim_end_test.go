@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/tests/enginetest"
 )
 
 // farStore is a store whose answers take their time, and are lost when the caller does not wait for them.
@@ -48,7 +48,7 @@ func TestCase_C09_EndInTheClaim(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				time.AfterFunc(500*time.Millisecond, cancel)
 				began := time.Now()
-				require.NoError(t, engine.New(engine.WithDefaults(o)).Run(ctx))
+				require.NoError(t, enginetest.New(o).Run(ctx))
 				require.LessOrEqual(t, time.Since(began), 3*time.Second)
 				require.Equal(t, c.want, r.state("K-1").State)
 				require.Zero(t, r.state("K-1").Attempts)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/tests/enginetest"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -49,7 +50,7 @@ func (s *closedSink) Close(context.Context) error {
 func TestRun_ClosesLanesThatItNeverRan(t *testing.T) {
 	t.Parallel()
 	lanes, sink := &closedLanes{}, &closedSink{Sink: new(relaytest.FakeSink)}
-	r := engine.New(engine.WithDefaults(engine.Options{Store: refusingStore{relaytest.NewFakeDB().Open(relaytest.FakeStoreOptions{})}, Flows: []event.Sink{sink}, Claim: event.ClaimLanes, Lanes: lanes, LaneCount: 1}))
+	r := enginetest.New(engine.Options{Store: refusingStore{relaytest.NewFakeDB().Open(relaytest.FakeStoreOptions{})}, Flows: []event.Sink{sink}, Claim: event.ClaimLanes, Lanes: lanes, LaneCount: 1})
 	require.ErrorContains(t, r.Run(t.Context()), "no table")
 	require.Equal(t, 1, lanes.closed)
 	require.Equal(t, 1, sink.closed)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/tests/enginetest"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -135,8 +136,8 @@ func TestRelay_SweepFound(t *testing.T) {
 		var log safeBuffer
 		db := relaytest.NewFakeDB()
 		s := &sweptStore{FakeStore: db.Open(relaytest.FakeStoreOptions{})}
-		l := engine.New(engine.WithDefaults(engine.Options{Store: s, Flows: []event.Sink{relaytest.NewFakeKafka(1).Sink(relaytest.FakeSinkOptions{})},
-			Logger: slog.New(slog.NewJSONHandler(&log, nil))}))
+		l := enginetest.New(engine.Options{Store: s, Flows: []event.Sink{relaytest.NewFakeKafka(1).Sink(relaytest.FakeSinkOptions{})},
+			Logger: slog.New(slog.NewJSONHandler(&log, nil))})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- l.Run(ctx) }()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/tests/enginetest"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -55,7 +56,7 @@ func (c commits) relay(t *testing.T) (readsEach float64, waits []time.Duration) 
 				return nil
 			},
 		})
-		r := engine.New(engine.WithDefaults(engine.Options{Store: store, Flows: []event.Sink{sink}, AdaptivePolling: true, BatchInterval: c.spacing}))
+		r := enginetest.New(engine.Options{Store: store, Flows: []event.Sink{sink}, AdaptivePolling: true, BatchInterval: c.spacing})
 		if c.tailing {
 			r.SetPollInterval(500 * time.Millisecond)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/tests/enginetest"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -86,7 +87,7 @@ func (r *rig) run() *life {
 		o.Store = r.wrap(l.store)
 	}
 	l.produce(r, &o)
-	l.Relay = engine.New(engine.WithDefaults(o))
+	l.Relay = enginetest.New(o)
 	ctx, cancel := context.WithCancel(context.Background())
 	l.stop = cancel
 	ended := make(chan struct{})

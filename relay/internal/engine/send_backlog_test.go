@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/tests/enginetest"
 )
 
 // growingSink allows a backlog four times the batch, and records the size of each Write.
@@ -69,7 +69,7 @@ func (s *growingSink) drain(t *testing.T) func(prefix string, events int) []int 
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- engine.New(engine.WithDefaults(r.opts)).Run(ctx) }()
+	go func() { done <- enginetest.New(r.opts).Run(ctx) }()
 	t.Cleanup(func() {
 		stop()
 		require.NoError(t, <-done)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/tests/enginetest"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
 
@@ -53,7 +54,7 @@ func (w *world) open(slot, life int, drained bool) *session {
 		DrainTimeout: w.drain, UntilDrained: drained, Hooks: hooks{w}, Logger: s.logger(),
 	}
 	s.produce(&o)
-	s.relay = engine.New(engine.WithDefaults(o))
+	s.relay = enginetest.New(o)
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stop = cancel
 	go func() {

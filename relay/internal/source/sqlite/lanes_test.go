@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
+	"github.com/postrider/postrider/relay/internal/tests/enginetest"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 	"github.com/postrider/postrider/schema"
 )
@@ -115,7 +116,7 @@ status TEXT DEFAULT 'NEW', retry_count INT DEFAULT 0, next_retry_at TEXT)`)
 		require.NoError(t, err)
 		member := group.Member()
 		sink := member.Transactions(relaytest.FakeSinkOptions{}, nil)
-		r := engine.New(engine.Options{Store: wrap(s), Claim: event.ClaimLanes, Lanes: member, LaneCount: testLanes, Flows: []event.Sink{sink},
+		r := enginetest.New(engine.Options{Store: wrap(s), Claim: event.ClaimLanes, Lanes: member, LaneCount: testLanes, Flows: []event.Sink{sink},
 			Router: record.Router{Default: record.MustTemplate("t")}, DrainTimeout: 100 * time.Millisecond})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})

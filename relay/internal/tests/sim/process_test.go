@@ -47,18 +47,16 @@ func (w *world) open(slot, life int) *process {
 	p.stop = cancel
 	inner := w.openStore(ctx, relayName)
 	p.store = newStore(p, inner)
-	usual := config.Default()
 	o := engine.Options{
-		Router: usual.Router(), BatchBytes: int64(usual.Relay.BatchBytes), PollInterval: usual.Relay.PollInterval, MaxBlockedKeys: engine.MaxBlockedKeys,
 		Store: p.store, Claim: event.ClaimLanes, LaneCount: w.lanes, OnDead: w.onDead,
-		Retry: event.Backoff{Initial: time.Second, Factor: 2, Max: 4 * time.Second, Jitter: 0.2, MaxAttempts: w.attempts},
+		Retry: event.Backoff{Initial: time.Second, Max: 4 * time.Second, MaxAttempts: w.attempts},
 		Batch: w.batch, DrainTimeout: w.drain, Hooks: hooks{p}, Logger: w.log.logger(p.name),
 	}
 	if w.deadTopic {
 		o.DeadLetterTopic = deadTopic
 	}
 	p.connect(ctx, relayName, inner, &o)
-	p.relay = engine.New(o)
+	p.relay = enginetest.New(o)
 	w.log.add(p.name, "starts")
 	go func() {
 		defer close(p.done)

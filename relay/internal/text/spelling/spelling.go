@@ -16,7 +16,7 @@ func Nearest(name string, candidates []string) string {
 	best, bestDistance := "", 0
 	plain := Plain(name)
 	for _, c := range candidates {
-		d := edlib.OSADamerauLevenshteinDistance(plain, Plain(c))
+		d := Distance(plain, Plain(c))
 		if d <= min(4, max(1, len(c)/3)) && (best == "" || d < bestDistance) {
 			best, bestDistance = c, d
 		}
@@ -28,3 +28,6 @@ var separators = strings.NewReplacer("-", "_", ".", "_")
 
 // Plain gives the spellings of a name one form.
 func Plain(s string) string { return separators.Replace(strings.ToLower(s)) }
+
+// Distance counts the letters that are added, left out, changed, or swapped with their neighbor.
+func Distance(a, b string) int { return edlib.OSADamerauLevenshteinDistance(a, b) }
