@@ -36,7 +36,7 @@ func newExporter(ctx context.Context, o Options) (_ *exporter, err error) {
 		return nil, err
 	}
 	// The exporter would drop a URL's query and user, and quote its path in errors. So it gets only the host.
-	e.SpanExporter, err = otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL("https://"+e.url.Host),
+	e.SpanExporter, err = otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL("https://"+e.url.Host), otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf),
 		otlptracehttp.WithHTTPClient(&http.Client{Transport: e}), otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
 	if err != nil {
 		return nil, err

@@ -104,6 +104,7 @@ func exported(t *testing.T, use func(*Tracer)) (spans []*tracepb.Span) {
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", collector.URL)
 	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "a=b, Authorization=Basic%20a+b=")
 	t.Setenv("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip")
+	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json") // It is ignored.
 	t.Setenv("OTEL_SERVICE_NAME", "shop-relay")
 	global := otel.GetTracerProvider()
 	tracer := Start(t.Context(), Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
