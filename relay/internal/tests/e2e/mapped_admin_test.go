@@ -280,7 +280,7 @@ func TestMappedAdminCommands(t *testing.T) {
 	})
 }
 
-func TestSchemaKeepsStandardTablesForBasicMappings(t *testing.T) {
+func TestSchemaLeavesAMappedTableToItsOwner(t *testing.T) {
 	t.Parallel()
 	eachDatabase(t, []string{onSQLite, onPostgres}, func(t *testing.T, r *rig) {
 		r.set("outbox.columns.retry_count", "-")
@@ -289,11 +289,15 @@ func TestSchemaKeepsStandardTablesForBasicMappings(t *testing.T) {
 		require.Equal(t, 4, code, stderr)
 		require.NotContains(t, stderr, "postrider schema apply")
 
-		require.Regexp(t, "(?s)outbox_events.*inbox_", r.ok("schema", "print"))
-		require.Contains(t, r.ok("schema", "apply"), "inbox")
-		r.ok("schema", "status")
+		_, stderr, code = r.run("schema", "apply")
+		require.Equal(t, 4, code, stderr)
+		require.Contains(t, stderr, "is mapped (by outbox.preset, columns or states)")
+		require.NotRegexp(t, "outbox_events|inbox_", r.ok("schema", "print"))
+
 		r.set("outbox.table", "outbox_events")
-		r.ok("schema", "status") // without the companion
+		require.Contains(t, r.ok("schema", "apply", "--set", "outbox.columns.retry_count=retry_count"), "inbox")
+		_, stderr, code = r.run("schema", "status")
+		require.Equal(t, 3, code, "the companion is missing: %s", stderr)
 		if r.server == onPostgres {
 			stdout, stderr, code := r.run("schema", "status", "--set", "outbox.columns.id=event_id")
 			require.Equal(t, 3, code, stderr)
