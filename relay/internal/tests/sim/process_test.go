@@ -20,6 +20,7 @@ import (
 	stores "github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/tests/clustertest"
+	"github.com/postrider/postrider/relay/internal/tests/enginetest"
 )
 
 // process is one life of a relay.
