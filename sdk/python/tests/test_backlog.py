@@ -33,7 +33,7 @@ class World:
         while self.queue:
             partition = self.queue.pop(0)
             if begun := self.backlog.begin(partition):
-                return (partition, begun), begun.id
+                return (partition, begun[0]), begun[0].id
         return None
 
     def end(self, attempt, error=None):

@@ -29,11 +29,12 @@ from ._cancel import cancel_event, cancel_event_async
 from ._consumer import AsyncConsumer, Consumer
 from ._errors import PermanentError, RetryAfter
 from ._handlers import Event, Handlers
+from ._outbox_rows import NewEvent
 from ._policy import OnFailure
 from ._reader import ConsumerRecord
 from ._status import Status
 from ._tables import add_tables
-from ._writer import write_event, write_event_async
+from ._writer import write_event, write_event_async, write_events, write_events_async
 
 if "alembic.autogenerate" in sys.modules:  # No revision may drop an outbox, even without add_tables.
     from . import _autogenerate  # noqa: F401
@@ -44,6 +45,7 @@ __all__ = [
     "ConsumerRecord",
     "Event",
     "Handlers",
+    "NewEvent",
     "OnFailure",
     "PermanentError",
     "RetryAfter",
@@ -53,4 +55,6 @@ __all__ = [
     "cancel_event_async",
     "write_event",
     "write_event_async",
+    "write_events",
+    "write_events_async",
 ]

@@ -258,6 +258,7 @@ class Assignment:
             self._warn_of_going_back(owned, facts.offset, row)
         owned.facts, owned.problem, owned.log_at, owned.stored, owned.next = None, "", 0, row, min(start, row)
         owned.contested = facts.log_end
+        self._inbox.applied.pop(owned.place, None)
         if owned.has_row and row >= facts.log_start:
             owned.saved = owned.next
         if facts.abandoned and facts.log_start <= owned.next < facts.log_end:

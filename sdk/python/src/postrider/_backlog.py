@@ -1,7 +1,7 @@
 """The fetched records, between the thread that polls Kafka and the workers that run handlers.
 
-Each partition has at most one record at work. Workers call begin and end, and the polling thread calls the rest.
-Nothing here waits or does I/O, so a wait for a retry holds no worker.
+Each partition has at most one record or batch at work. Workers call begin and end, and the polling thread calls the
+rest. Nothing here waits or does I/O, so a wait for a retry holds no worker.
 """
 
 import math
@@ -16,6 +16,8 @@ from ._record import Record, Step
 
 REPLAY_CHECK = 0.25
 _LONGEST_REST = 30
+# A batch is sized to take at most about so many seconds, because it holds its locks until its end.
+_BATCH_TIME = 0.5
 
 
 class Backlog:
@@ -25,10 +27,11 @@ class Backlog:
         workers: int,
         submit: Callable[[Partition], None],
         now: Callable[[], float] = time.monotonic,
+        batch: int = 1,
     ) -> None:
         """submit must not wait, and must have a worker call begin."""
         self._policy, self._workers, self._submit, self._now = policy, workers, submit, now
-        self._lock = threading.Lock()
+        self._batch, self._lock = batch, threading.Lock()
         self._assigned: dict[Place, Partition] = {}
         self._running: dict[Place, Partition] = {}  # These include revoked partitions.
         self._retries_resume = 0.0
@@ -46,21 +49,43 @@ class Backlog:
         """Returns the bytes of the records that nothing has looked at yet, and of all that are unfinished."""
         return (p.fresh_size, p.size) if (p := self._assigned.get(place)) else (0, 0)
 
-    def begin(self, partition: Partition) -> Record | None:
-        """Returns the record for whose step the worker must then call end."""
+    def begin(self, partition: Partition) -> list[Record]:
+        """Returns a record for whose step the worker must then call end, or several for end_batch, or none."""
         with self._lock:
             partition.queued = False
             if self._assigned.get(partition.place) is not partition or not (record := self._next(partition)):
-                return None
-            record.attempts += record.step is Step.ATTEMPT
-            partition.begin(record, self._now())
+                return []
+            records = partition.begin(record, min(self._batch, partition.pace), self._now())
+            record.attempts += record.step is Step.ATTEMPT and len(records) == 1
             self._running[partition.place] = partition
-            return record
+            return records
+
+    def reach(self, partition: Partition, record: Record) -> None:
+        """Names the event of a batch whose handler runs next. If the batch fails, it will not be in another."""
+        with self._lock:
+            partition.running, record.began, record.is_alone = record, self._now(), True
+
+    def end_batch(self, partition: Partition, records: list[Record], finished: int | None) -> None:
+        """Takes the number of finished records, or None after a failure, which uses no attempt."""
+        with self._lock:
+            now, begun = self._now(), sum(record.is_alone for record in records)
+            for record in records[: finished or 0]:
+                partition.finish(record, now)
+            for record in records if finished is None and not begun else ():  # No handler can be at fault.
+                record.is_alone = True
+            partition.put_back(records[finished or 0 :])
+            self._release(partition, finished or begun)
+
+    def _release(self, partition: Partition, events: int) -> None:
+        del self._running[partition.place]
+        partition.running = None
+        partition.pace = max(1, int(events * _BATCH_TIME / max(self._now() - partition.began, 1e-6)))
+        if current := self._assigned.get(partition.place):
+            self._advance(current)
 
     def end(self, partition: Partition, record: Record, error: BaseException | None) -> None:
         with self._lock:
-            del self._running[partition.place]
-            partition.running, now = None, self._now()
+            now = self._now()
             took = now - partition.began
             if record.is_retried:  # Slow retries get at most half of the time, so that they cannot starve the rest.
                 self._retries_resume = now + min(took / self._workers, _LONGEST_REST)
@@ -70,8 +95,7 @@ class Backlog:
             else:
                 partition.wait(record)
                 self._fail(record, error, took, now)
-            if current := self._assigned.get(partition.place):
-                self._advance(current)
+            self._release(partition, 1)
 
     def tick(self) -> tuple[list[Record], float]:
         """Submits the retries that are due. Returns the records to copy, and the seconds until the next tick."""

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Self
 from sqlalchemy import Engine, QueuePool, SingletonThreadPool, StaticPool
 from sqlalchemy.orm import scoped_session, sessionmaker
 
+from ._batch import MAX_BATCH, Batches
 from ._database import database_of
 from ._handlers import Handlers
 from ._inbox import Inbox
@@ -50,6 +51,7 @@ class _Base:
         unknown_type_for: timedelta,
         create_topics: bool,
         concurrency: int,
+        batch: int,
         on_dead_letter: OnDeadLetter | None,
         continue_on_loss: bool,
         shutdown_timeout: timedelta,
@@ -66,6 +68,8 @@ class _Base:
             raise ValueError(f'on_failure is {on_failure!r}; use "dead-letter", "skip" or "hold"')
         if not isinstance(concurrency, int) or concurrency < 1:
             raise ValueError(f"concurrency is {concurrency!r}; use a whole number of at least 1")
+        if not isinstance(batch, int) or not 1 <= batch <= MAX_BATCH:
+            raise ValueError(f"batch is {batch!r}; use a whole number from 1 to {MAX_BATCH}")
         if not isinstance(shutdown_timeout, timedelta) or shutdown_timeout < timedelta(0):
             raise ValueError(f"shutdown_timeout is {shutdown_timeout!r}; use one such as timedelta(seconds=30)")
         self._from_latest, self._has_decode = starts_at_latest(kafka, start), reader.decode is not None
@@ -77,7 +81,9 @@ class _Base:
         inbox = Inbox(
             sessions, handlers, group, list(topics), on_failure, keeps_positions=not continue_on_loss, reader=reader
         )
-        self._steps = Steps(inbox, handlers, on_failure, on_dead_letter, group)
+        self._steps = Steps(
+            inbox, Batches(inbox, sessions, handlers, batch), handlers, on_failure, on_dead_letter, group
+        )
         self._policy = Policy(on_failure, retry_for.total_seconds(), unknown_type_for.total_seconds())
         self._concurrency = _fit_concurrency(sessions.engine, concurrency)
         self._takes_turns = sessions.engine.dialect.name == "sqlite" or _pool_limit(sessions.engine) == 1
@@ -124,6 +130,7 @@ class Consumer(_Base):
         unknown_type_for: How long a type without a handler is retried. This should outlast a deploy.
         create_topics: Whether to create missing `topics` too. The dead-letter and replay topics always are.
         concurrency: How many partitions are handled at once. It stays below the pool's limit, and is 1 on SQLite.
+        batch: How many events of a partition may share a transaction. If one fails, the handlers before it run again.
         on_dead_letter: Is called with the event and the exception, once a dead letter is stored.
         continue_on_loss: Whether to keep no positions in the database, and so to go on when Kafka has deleted unread
             records. A restored database then misses events. It suits a group whose members have separate databases.
@@ -147,6 +154,7 @@ class Consumer(_Base):
         unknown_type_for: timedelta = timedelta(minutes=15),
         create_topics: bool = False,
         concurrency: int = 1,
+        batch: int = 1,
         on_dead_letter: OnDeadLetter | None = None,
         continue_on_loss: bool = False,
         shutdown_timeout: timedelta = timedelta(seconds=10),
@@ -155,7 +163,7 @@ class Consumer(_Base):
         identify: Identify | None = None,
         decode: Decode | None = None,
     ) -> None:
-        options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency
+        options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency, batch
         more = on_dead_letter, continue_on_loss, shutdown_timeout, start, Reader(key_file, identify, decode)
         super().__init__(Sessions.of_sync(engine), handlers, *options, *more)
 
@@ -199,6 +207,7 @@ class AsyncConsumer(_Base):
         unknown_type_for: timedelta = timedelta(minutes=15),
         create_topics: bool = False,
         concurrency: int = 4,
+        batch: int = 1,
         on_dead_letter: OnDeadLetter | None = None,
         continue_on_loss: bool = False,
         shutdown_timeout: timedelta = timedelta(seconds=10),
@@ -207,7 +216,7 @@ class AsyncConsumer(_Base):
         identify: Identify | None = None,
         decode: Decode | None = None,
     ) -> None:
-        options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency
+        options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency, batch
         more = on_dead_letter, continue_on_loss, shutdown_timeout, start, Reader(key_file, identify, decode)
         super().__init__(Sessions.of_async(engine), handlers, *options, *more)
 

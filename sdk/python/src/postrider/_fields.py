@@ -8,7 +8,6 @@ from enum import Enum
 from sqlalchemy import ColumnElement, inspect
 
 from ._outbox_table import OutboxTable
-from ._tracing import current_trace
 
 _MAX_HEADER_BYTES = 65_535
 _RESERVED_HEADERS = ("event_id", "event_type", "aggregate_type", "aggregate_id")
@@ -20,6 +19,8 @@ TOPIC_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}")
 
 def check_aggregate_id(value: object) -> None:
     """Its text is the record's key, so it must be the same for each event of an aggregate, and only for those."""
+    if type(value) is str or type(value) is int:
+        return
     if value is None:
         raise ValueError("aggregate_id is None; call session.flush() first, so that the new row has its id")
     if isinstance(value, Enum) and str(value) != str(value.value):
@@ -30,9 +31,12 @@ def check_aggregate_id(value: object) -> None:
 
 def check_names(row: Mapping[str, object], table: OutboxTable) -> None:
     for column in ("event_id", "aggregate_type", "aggregate_id", "event_type", "topic", "message_key"):
-        value = row.get(column)
+        if (value := row.get(column)) is None:
+            continue
+        if table.is_own and type(value) is str and 0 < len(value) <= 64 and column != "topic" and value.isprintable():
+            continue  # Most values need no more.
         if not isinstance(value, str):
-            if table.is_own and value is not None and not isinstance(value, ColumnElement):
+            if table.is_own and not isinstance(value, ColumnElement):
                 raise TypeError(f"{column} is a {type(value).__name__}; pass a string")
             continue
         if column == "message_key":
@@ -50,7 +54,7 @@ def check_names(row: Mapping[str, object], table: OutboxTable) -> None:
             raise ValueError(f"{column} has {len(value)} characters and the limit is {limit}; shorten it")
 
 
-def headers_value(headers: Mapping[str, str] | None, table: OutboxTable) -> str | None:
+def headers_value(headers: Mapping[str, str] | None, table: OutboxTable, trace: Mapping[str, str]) -> str | None:
     """Returns the headers as JSON, with the current trace unless they have their own."""
     if isinstance(headers, str):
         raise TypeError('headers is a string; pass a dict, such as {"tenant": "eu"}')
@@ -62,7 +66,7 @@ def headers_value(headers: Mapping[str, str] | None, table: OutboxTable) -> str 
             raise ValueError(f"the relay sets the header {name} from the row; rename yours")
         if table.types.get("headers") == "jsonb" and "\0" in str(value):
             raise ValueError(f"the header {name} contains U+0000, which a jsonb column refuses; encode it")
-    if table.takes_headers and "traceparent" not in merged and (trace := current_trace()):
+    if table.takes_headers and "traceparent" not in merged and trace:
         merged.pop("tracestate", None)  # It belongs to another traceparent.
         merged |= trace
     if not merged:

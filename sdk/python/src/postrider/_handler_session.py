@@ -9,7 +9,6 @@ from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._errors import UnavailableError
-from ._routing import as_in_flush
 
 ESCAPES = "would not commit with the inbox row; bind everything in this database to the consumer's engine"
 
@@ -32,6 +31,23 @@ class HandlerSession(Session):
         self._postrider_changed = False
         if self.expire_on_commit:
             self.expire_all()
+
+    def _postrider_prepare(self) -> None:
+        """Runs the before_commit hooks and the last flush. A later commit() runs only the after_commit hooks."""
+        self._postrider_commit = lambda: None
+        if transaction := self.get_transaction():
+            transaction._prepare_impl()
+
+    def _postrider_state(self) -> object:
+        """Returns what a handler could leave behind, or None if it has objects or a hook follows its transaction."""
+        self._postrider_changed, hooks, transaction = False, self.dispatch, self._transaction
+        if hooks.before_commit or len(hooks.after_commit) > 1 or hooks.after_begin or hooks.after_transaction_end:
+            return None
+        if not transaction or transaction._new or transaction._dirty or transaction._deleted:
+            return None
+        if self.identity_map or self._new or hooks.after_transaction_create:
+            return None
+        return dict(self.info), dict(vars(self))
 
     def begin(self, nested: bool = False) -> SessionTransaction:
         """The end of `with session.begin()` must not commit either, and that of a subtransaction only flushes."""
@@ -56,8 +72,12 @@ class HandlerSession(Session):
     def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:  # noqa: ANN401
         clause = kwargs.get("clause")
         self._postrider_changed |= self._flushing or (clause is not None and not clause.is_select)
-        with as_in_flush(self):  # A replica would hide the last events' changes, and take no lock.
+        # A replica would hide the last events' changes, and take no lock. This is as_in_flush, but quicker.
+        flushing, self._flushing = self._flushing, True
+        try:
             bind, inbox = super().get_bind(*args, **kwargs), self._postrider_connection
+        finally:
+            self._flushing = flushing
         if bind is inbox or bind is inbox.engine:
             return inbox
         if same_database(bind.engine, inbox.engine):

@@ -1,13 +1,16 @@
 """Commits an event's inbox row and its handler's changes together, or neither."""
 
 import logging
+import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 from sqlalchemy import Connection, Transaction, exc, text
 
+from ._claim import FIND, Claim, is_unfinished
 from ._database import database_of, require_transaction, stored_time
 from ._errors import (
     ConsumerError,
@@ -23,8 +26,7 @@ from ._errors import (
 )
 from ._grants import check_tables
 from ._handlers import Handlers
-from ._inbox_row import add_row
-from ._inbox_sql import find_schema, run
+from ._inbox_sql import find_schema, run, run_on_driver
 from ._outbox_table import describe_ahead
 from ._parked import Parked
 from ._partition import Place
@@ -38,13 +40,13 @@ from ._tracing import continued_trace
 
 log = logging.getLogger("postrider")
 
-APPLIED = "applied"
+APPLIED, IGNORED = "applied", "ignoring"
+HOOK_FAILED = "%s is applied, but an after_commit hook failed: %s"
 
 _SKIPPING = "docs/consume/failures.md#skipping-an-event"
 _NO_ID = "the event_id header is missing, or is not text of up to 255 characters; find another id with identify"
-_FIND = "SELECT processed_at FROM inbox_events WHERE consumer_group = :group AND event_id = :id"
-# This needs no table, for which a handler's SET LOCAL ROLE could have taken the privilege.
-_NOT_ABORTED = "SELECT pg_catalog.pg_xact_status(CAST(CAST(:transaction AS text) AS xid8)) <> 'aborted'"
+# After so many new events, a partition is taken to be past the one on which its last owner may have frozen.
+_CONTESTED_EVENTS = 1000
 _PRUNED = "SELECT 1 FROM inbox_horizon WHERE consumer_group = :group AND horizon > :time"
 
 
@@ -57,8 +59,6 @@ class Round:
 
 
 class Inbox:
-    """Another member's row can take the place of an attempt's own, which it knows by processed_at or MySQL's marker."""
-
     def __init__(
         self,
         sessions: Sessions,
@@ -81,17 +81,18 @@ class Inbox:
         self.keeps_positions = keeps_positions
         # While these differ, no handler runs and no position rises, because a failover may have lost effects.
         self._outages = self.settled_outages = 0
-        # A record before this offset may have killed the partition's last owner, until one has been applied.
+        # A record before this offset may have killed the partition's last owner.
         self.suspects: dict[Place, int] = {}
+        self.applied: Counter[Place] = Counter()  # These are the events since each partition's start.
 
     def check_tables(self) -> None:
-        with self._connect() as connection, _independent_of_event():
+        with self._connect() as connection, independent_of_event():
             check_tables(connection, positions=self.keeps_positions)
             if self.keeps_positions:
                 self.known_streams = {stream for stream, _ in PositionTable(connection, self._group).read()}
 
     def save_positions(self, rises: Rises, starts: Mapping[Row, Facts], assigned: Mapping[Row, int]) -> Round:
-        with self._connect() as connection, _independent_of_event():
+        with self._connect() as connection, independent_of_event():
             outages = self._outages
             if after_outage := outages != self.settled_outages:  # A read-only database would answer the SELECT.
                 check_tables(connection, positions=True)
@@ -102,59 +103,68 @@ class Inbox:
             return Round(rows, missing, starts, outages)
 
     def count_parked_keys(self, topics: Sequence[str]) -> dict[str, int]:
-        with self._connect() as connection, _independent_of_event():
+        with self._connect() as connection, independent_of_event():
             counts = {topic: self.parked.count_keys(connection, topic) for topic in topics}
             connection.execute(text("SELECT 1"))
             return counts
 
     def park(self, record: Record) -> None:
-        with self._connect() as connection, _independent_of_event():
+        with self._connect() as connection, independent_of_event():
             self.parked.park(connection, record)
 
     @contextmanager
     def _connect(self) -> Iterator[Connection]:
         try:
-            with _independent_of_event(UnreachableError):
+            with independent_of_event(UnreachableError):
                 connection = self._sessions.engine.connect()
             with connection:
-                with _independent_of_event():
+                with independent_of_event():
                     find_schema(connection)
                 yield connection
         except UnavailableError as error:
             self._outages += error.is_outage and self.keeps_positions
             raise
 
-    def apply(self, record: Record, before_commit: Callable[[], None] = lambda: None) -> str:
-        """Makes one attempt in a transaction of its own, and returns what became of the record, for the log."""
-        unidentified = self._identify(record)
-        ignored = not record.is_discard and self._handlers._ignores(record.type)
-        if ignored and not record.is_replay:
-            return "ignoring"
+    @contextmanager
+    def connect_for(self, record: Record) -> Iterator[Connection]:
         with self._connect() as connection:
             if self._outages != self.settled_outages or record.is_halted:
                 raise UnreachableError("waiting for the database: it has to take writes and show its position first")
             try:
-                with _independent_of_event():
+                with independent_of_event():
                     describe_ahead(connection)
+                yield connection
+            except BaseException as error:
+                _blame_database(connection, error)
+                raise
+
+    def apply(self, record: Record, before_commit: Callable[[], None] = lambda: None) -> str:
+        """Makes one attempt in a transaction of its own, and returns what became of the record, for the log."""
+        unidentified = self.identify(record)
+        ignored = not record.is_discard and self._handlers._ignores(record.type)
+        if ignored and not record.is_replay:
+            return IGNORED
+        with self.connect_for(record) as connection:
+            try:
+                with independent_of_event():
                     is_parked, is_behind = self.parked.look_up(connection, record)
                     self._find_bare_id(connection, record)
                 if is_parked and not record.is_replay:  # Only its replay may apply it.
                     return "skipping parked"
                 with connection.begin() as transaction:
                     if ignored or record.is_release or (record.is_discard and not record.id):
-                        with _independent_of_event():
+                        with independent_of_event():
                             self.parked.unpark(connection, record)
-                        return "ignoring" if ignored else "discarded"
+                        return IGNORED if ignored else "discarded"
                     if unidentified:
                         raise unidentified
                     return self.apply_in(transaction, record, before_commit, is_parked=is_parked, is_behind=is_behind)
             except BaseException as error:
                 if self._has_survived(connection, record):
                     raise _partly_applied(summary(error), reason(error)) from error
-                _blame_database(connection, error)
                 raise
 
-    def _identify(self, record: Record) -> RejectedError | None:
+    def identify(self, record: Record) -> RejectedError | None:
         """The error waits until the record is known not to be parked already."""
         try:
             self.reader.identify(record)
@@ -166,7 +176,7 @@ class Inbox:
         """A CloudEvent that was stored without its source is a duplicate too. The read must not start the snapshot."""
         if record.bare_id:
             with connection.begin():
-                if run(connection, _FIND, {"group": self._group, "id": record.bare_id}).scalar() is not None:
+                if run(connection, FIND, {"group": self._group, "id": record.bare_id}).scalar() is not None:
                     record.id = record.bare_id
 
     def apply_in(
@@ -183,23 +193,25 @@ class Inbox:
             raise RejectedError("undecodable", "a header's name is not UTF-8, so the client can read no header")
         if not record.id:
             raise RejectedError("no-id", _NO_ID)
-        connection = transaction.connection
+        connection, place = transaction.connection, (record.topic, record.partition)
         # An event that was new when it was parked, and still is parked, cannot have been applied and pruned since.
         known_new = is_parked and "postrider_origin_unapplied" in record.headers
-        with _independent_of_event():
+        with independent_of_event():
             require_transaction(connection)
-            own_row = add_row(connection, record)
+            contested = record.is_contested and self.applied[place] < _CONTESTED_EVENTS
+            contested |= record.is_replay or record.attempts > 1
+            claim = Claim(connection, self.parked, [record], contested=contested)
             if record.is_replay:  # Before the inbox row, this could wait for another member without a limit.
                 self.parked.unpark(connection, record)
             if record.is_discard:  # The row makes a redelivery of the original a duplicate.
                 if self._mysql:
-                    self.parked.unmark(connection, record)
+                    self.parked.unmark(connection, [record])
                 return "discarded"
-            survived = own_row is None and self._is_unfinished(connection, record)
-            pruned = own_row is not None and not known_new and self._before_horizon(connection, record)
+            survived = not claim.is_new and is_unfinished(connection, self.parked, record)
+            pruned = claim.is_new and not known_new and self.before_horizon(connection, record.origin_seconds())
         if survived:
             raise _partly_applied("an earlier attempt")
-        if own_row is None:
+        if not claim.is_new:
             return "skipping duplicate"
         record.unapplied = not pruned
         if pruned:
@@ -209,26 +221,21 @@ class Inbox:
         if record.is_replay and record.origin_topic not in (record.topic, *self._topics):
             message = f"the event is from the topic {record.origin_topic!r}, which this member does not read"
             raise RejectedError("permanent", f"{message}; give consumers with different topics different groups")
-        place = record.topic, record.partition
-        if record.offset < self.suspects.get(place, 0) and record.attempts == 1:
+        if record.offset < self.suspects.get(place, 0) and not self.applied[place] and record.attempts == 1:
             message = (
                 "%s at %s runs next, and its partition's last owner did not hand over; if the process dies, see %s"
             )
             log.warning(message, record, record.position, _SKIPPING, extra=record.log_fields())
         entry, event = self._handlers._decode(record, self.reader)
-        record.inbox_row = own_row[0]
-        if self._mysql:
-            with _independent_of_event():
-                self.parked.mark(connection, record)
+        with independent_of_event():
+            claim.begin()
         committed = False
 
         def commit() -> None:
             nonlocal committed
             before_commit()
-            # If the handler has swallowed an error that ended the transaction, COMMIT would save a part or nothing.
-            if not transaction.is_active or not self._is_intact(connection, record, own_row[-1]):
+            if not transaction.is_active or not claim.prove():
                 raise ConsumerError(ROLLED_BACK)
-            record.inbox_row = None
             transaction.commit()
             committed = True
 
@@ -238,38 +245,24 @@ class Inbox:
         except Exception as error:
             if not committed or connection.in_transaction():  # In a test's savepoint, the test wants to see it.
                 raise
-            log.error("%s is applied, but an after_commit hook failed: %s", record, summary(error))
-        self.suspects.pop(place, None)
+            log.error(HOOK_FAILED, record, summary(error))
+        self.applied[place] += 1
         return APPLIED
-
-    def _is_intact(self, connection: Connection, record: Record, transaction: object) -> bool:
-        if connection.dialect.name == "postgresql":
-            return bool(run(connection, _NOT_ABORTED, {"transaction": transaction}).scalar())
-        return self.parked.unmark(connection, record) if self._mysql else self._is_unfinished(connection, record)
-
-    def _is_unfinished(self, connection: Connection, record: Record) -> bool:
-        """Reports whether the inbox has a row that an unfinished attempt inserted."""
-        if self._mysql:
-            return self.parked.is_unfinished(connection, record)
-        row = {"group": self._group, "id": record.id}
-        return record.inbox_row is not None and bool(run(connection, _FIND, row).scalar() == record.inbox_row)
 
     def _has_survived(self, connection: Connection, record: Record) -> bool:
         """Looks for the row after a rollback. If the database does not answer, the next attempt looks again."""
         with suppress(exc.SQLAlchemyError):
-            return (
-                record.inbox_row is not None and not connection.invalidated and self._is_unfinished(connection, record)
-            )
+            if record.inbox_row is not None and not connection.invalidated:
+                return is_unfinished(connection, self.parked, record)
         return False
 
-    def _before_horizon(self, connection: Connection, record: Record) -> bool:
-        """Reports whether `postrider inbox prune` may have deleted the event's row."""
-        written = record.origin_time()
-        if datetime.now(UTC) - written < timedelta(minutes=30):  # A prune keeps at least the last hour.
+    def before_horizon(self, connection: Connection, written: float) -> bool:
+        """Reports whether `postrider inbox prune` may have deleted the row of an event from this Unix time."""
+        if time.time() - written < 30 * 60:  # A prune keeps at least the last hour.
             return False
         # The margin allows for a producer whose clock is ahead of the database's.
-        earliest = stored_time(database_of(connection.dialect), written - timedelta(minutes=5))
-        return run(connection, self._pruned, {"group": self._group, "time": earliest}).scalar() is not None
+        earliest = stored_time(database_of(connection.dialect), datetime.fromtimestamp(written - 5 * 60, UTC))
+        return bool(run_on_driver(connection, self._pruned, {"group": self._group, "time": earliest})[1])
 
 
 def _blame_database(connection: Connection, error: BaseException) -> None:
@@ -299,15 +292,18 @@ def _partly_applied(failure: str, detail: str = "") -> RejectedError:
     return RejectedError("permanent", message, detail)
 
 
-@contextmanager
-def _independent_of_event(kind: type[UnavailableError] = UnavailableError) -> Iterator[None]:
+class independent_of_event:  # noqa: N801 - Each event passes several, and contextmanager is slower.
     """Marks work that is the same for every event, so that its failure never makes a dead letter, and quotes no row."""
-    try:
-        yield
-    except LockedError:
-        raise
-    except Exception as error:
-        cause = error.orig if isinstance(error, exc.StatementError) else error
-        failure = kind(f"cannot use the inbox: {' '.join(str(cause).split()) or type(cause).__name__}")
-        failure.is_outage = is_outage(error, connecting=kind is UnreachableError)
-        raise failure from error
+
+    def __init__(self, kind: type[UnavailableError] = UnavailableError) -> None:
+        self._kind = kind
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if isinstance(error, Exception) and not isinstance(error, LockedError):
+            cause = error.orig if isinstance(error, exc.StatementError) else error
+            failure = self._kind(f"cannot use the inbox: {' '.join(str(cause).split()) or type(cause).__name__}")
+            failure.is_outage = is_outage(error, connecting=self._kind is UnreachableError)
+            raise failure from error

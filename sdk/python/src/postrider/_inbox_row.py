@@ -1,4 +1,4 @@
-"""Inserts an event's inbox row. The server ends the wait for another member's, so that only its key waits.
+"""Inserts events' inbox rows. The server ends the wait for another member's, so that only its key waits.
 
 The handler still runs with the session's own lock timeout.
 """
@@ -9,37 +9,47 @@ from sqlalchemy import Connection, exc
 
 from ._database import database_of
 from ._errors import LockedError, error_code
-from ._inbox_sql import run
-from ._record import Record
+from ._inbox_sql import numbered, run_on_driver
+from ._postgres import SET_FLAG
 
 _INTO = "INSERT INTO inbox_events (consumer_group, event_id)"
-_INSERT = f"{_INTO} VALUES (:group, :id)"
-_INSERTS = {
-    "postgres": f"WITH own AS MATERIALIZED (SELECT current_setting('lock_timeout') AS timeout) {_INTO} "
-    "SELECT :group, :id FROM own WHERE set_config('lock_timeout', '1s', true) || timeout IS NOT NULL "
-    "ON CONFLICT DO NOTHING RETURNING processed_at, set_config('lock_timeout', (SELECT timeout FROM own), true), "
-    "CAST(pg_current_xact_id() AS text)",
-    "mariadb": f"SET STATEMENT innodb_lock_wait_timeout = 1 FOR {_INSERT}",
-    "mysql": _INSERT,
-    "sqlite": f"{_INSERT} ON CONFLICT DO NOTHING RETURNING processed_at",
+_OWN = "WITH own AS MATERIALIZED (SELECT current_setting('lock_timeout') AS timeout)"
+_BRIEFLY = "WHERE set_config('lock_timeout', '1s', true) || timeout IS NOT NULL ON CONFLICT DO NOTHING"
+_THEN = f"set_config('lock_timeout', (SELECT timeout FROM own), true), {SET_FLAG}, CAST(pg_current_xact_id() AS text)"
+_POSTGRES_ONE = f"{_OWN} {_INTO} SELECT :group, :id FROM own {_BRIEFLY} RETURNING processed_at, {_THEN}"
+_POSTGRES_MANY = (
+    f"{_OWN}, added AS ({_INTO} SELECT :group, id FROM own, unnest(CAST(:ids AS text[])) AS id {_BRIEFLY} "
+    f"RETURNING processed_at) SELECT max(processed_at), {_THEN} FROM added HAVING count(*) = :count"
+)
+_OTHERS = {
+    "mariadb": f"SET STATEMENT innodb_lock_wait_timeout = 1 FOR {_INTO} VALUES {{}}",
+    "mysql": f"{_INTO} VALUES {{}}",
+    "sqlite": f"{_INTO} VALUES {{}} ON CONFLICT DO NOTHING RETURNING processed_at",
 }
 _SHORTEN = "SET @postrider_lock_wait = @@SESSION.innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = 1"
 _RESTORE = "SET SESSION innodb_lock_wait_timeout = @postrider_lock_wait"
 
 
-def add_row(connection: Connection, record: Record) -> Sequence[object] | None:
-    """Returns processed_at first, and on PostgreSQL the transaction's id last, or None for a duplicate.
+def add_rows(connection: Connection, group: str, ids: list[str], *, contested: bool) -> Sequence[object] | None:
+    """Returns a row's processed_at first, and on PostgreSQL the transaction's id last, or None if any is a duplicate.
 
     After a SELECT instead, two members could both go on.
     """
-    database, row = database_of(connection.dialect), {"group": record.group, "id": record.id}
-    # MySQL takes two more statements, so only where a predecessor can hold the row.
-    shortens = database == "mysql" and (record.is_contested or record.is_replay or record.attempts > 1)
-    if shortens:
-        connection.exec_driver_sql(_SHORTEN)
+    database = database_of(connection.dialect)
+    row: dict[str, object] = {"group": group}
+    if database != "postgres":
+        values, parameters = numbered("(:group, {})", ids)
+        statement, row = _OTHERS[database].format(values), row | parameters
+    elif len(ids) == 1:
+        statement, row["id"] = _POSTGRES_ONE, ids[0]
+    else:
+        statement, row["ids"], row["count"] = _POSTGRES_MANY, ids, len(ids)
+    # MySQL takes two more statements, so only where a predecessor can hold a row.
+    if shortens := database == "mysql" and contested:
+        run_on_driver(connection, _SHORTEN, {})
     try:
-        result = run(connection, _INSERTS[database], row)
-        return [True] if database in ("mysql", "mariadb") else result.first()
+        _, rows = run_on_driver(connection, statement, row)
+        return [True] if database in ("mysql", "mariadb") else next(iter(rows), None)
     except exc.DBAPIError as error:
         if error_code(error) == "MySQL 1062":
             return None
@@ -48,4 +58,4 @@ def add_row(connection: Connection, record: Record) -> Sequence[object] | None:
         raise
     finally:
         if shortens and not connection.invalidated:
-            connection.exec_driver_sql(_RESTORE)
+            run_on_driver(connection, _RESTORE, {})

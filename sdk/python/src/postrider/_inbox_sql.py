@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from sqlalchemy import Connection, CursorResult, Engine, TextClause, text
+from sqlalchemy import Connection, CursorResult, Dialect, Engine, TextClause, text
 
 from ._database import database_of
 from ._names import for_text, quoted
@@ -33,6 +33,37 @@ def run(
     connection: Connection, statement: str, row: Mapping[str, object] | None = None
 ) -> CursorResult[*tuple[Any, ...]]:
     return connection.execute(_qualified(statement, _SCHEMAS.get(connection.engine, "")), row)
+
+
+def run_on_driver(
+    connection: Connection, statement: str, row: Mapping[str, object]
+) -> tuple[int, Sequence[Sequence[Any]]]:
+    """Returns the count of rows, and the rows. It is for the statements of every event, inside its transaction."""
+    sql, order = _compiled(statement, _SCHEMAS.get(connection.engine, ""), connection.dialect)
+    values: Any = row if order is None else tuple(row[name] for name in order)
+    cursor, driver = None, connection.connection
+    try:
+        cursor = driver.cursor()
+        cursor.execute(sql, values)
+        # Reading a description is slow in psycopg.
+        rows = cursor.fetchall() if "RETURNING" in statement or statement.startswith("SELECT") else ()
+        count = cursor.rowcount
+        cursor.close()
+    except BaseException as error:  # SQLAlchemy wraps it, and drops a connection that is lost or was interrupted.
+        connection._handle_dbapi_exception(error, sql, None, cursor, None)
+    return count, rows
+
+
+def numbered(template: str, values: Sequence[str]) -> tuple[str, dict[str, str]]:
+    """Repeats a template for each value, with a parameter of its own in place of {}."""
+    parameters = {f"v{n}": value for n, value in enumerate(values)}
+    return ", ".join(template.format(f":{name}") for name in parameters), parameters
+
+
+@lru_cache(maxsize=512)
+def _compiled(statement: str, prefix: str, dialect: Dialect) -> tuple[str, Sequence[str] | None]:
+    compiled = _qualified(statement, prefix).compile(dialect=dialect)
+    return compiled.string, compiled.positiontup if compiled.positional else None
 
 
 @lru_cache(maxsize=256)

@@ -3,7 +3,7 @@
 import logging
 import threading
 from collections.abc import Mapping
-from functools import cache
+from functools import cache, lru_cache
 from importlib import import_module
 from importlib.util import find_spec
 from typing import Any
@@ -41,6 +41,11 @@ def _families() -> dict[str, Any]:
         return {}
 
 
+@lru_cache(maxsize=1024)
+def _series(family: str, *labels: str) -> Any:  # noqa: ANN401 - The library is optional.
+    return _families()[family].labels(*labels)
+
+
 class Metrics:
     def __init__(self, group: str) -> None:
         with _lock:
@@ -50,8 +55,8 @@ class Metrics:
 
     def attempted(self, record: Record, result: str, seconds: float) -> None:
         if self.enabled:
-            self._families["processed"].labels(self._group, record.origin_topic, result).inc()
-            self._families["duration"].labels(self._group, record.origin_topic).observe(seconds)
+            _series("processed", self._group, record.origin_topic, result).inc()
+            _series("duration", self._group, record.origin_topic).observe(seconds)
 
     def gave_up(self, record: Record, error_class: str) -> None:
         if self.enabled:

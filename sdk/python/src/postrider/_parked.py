@@ -4,12 +4,13 @@ import hashlib
 import math
 import threading
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from sqlalchemy import Connection
 
-from ._inbox_sql import run
+from ._inbox_sql import numbered, run, run_on_driver
 from ._policy import OnFailure
 from ._record import Record
 
@@ -22,8 +23,7 @@ _OF_TOPIC = "inbox_parked p WHERE consumer_group = :group AND topic = :topic"
 _APPLIED = "EXISTS (SELECT 1 FROM inbox_events e WHERE e.consumer_group = p.consumer_group AND e.event_id = p.event_id)"
 _EARLIER = "kafka_partition = :partition AND kafka_offset < :offset"
 _OTHER = f"SELECT event_id, {_APPLIED} FROM {_OF_TOPIC} AND record_key = :key AND event_id <> :id"
-_INSERT = """INSERT INTO inbox_parked (consumer_group, event_id, topic, record_key, kafka_partition, kafka_offset)
-    VALUES (:group, :id, :topic, :key, :partition, :offset)"""
+_INTO = "INSERT INTO inbox_parked (consumer_group, event_id, topic, record_key, kafka_partition, kafka_offset)"
 _RELEASE = (
     f"DELETE FROM inbox_parked WHERE consumer_group = :group AND topic = :topic AND record_key = :key AND {_EARLIER}"
 )
@@ -41,7 +41,7 @@ class _Keys:
 class Parked:
     def __init__(self, group: str, on_failure: OnFailure, *, mysql: bool) -> None:
         self._group, self._on_failure = group, on_failure
-        self._insert = f"{_INSERT} {'ON DUPLICATE KEY UPDATE topic = topic' if mysql else 'ON CONFLICT DO NOTHING'}"
+        self._on_conflict = "ON DUPLICATE KEY UPDATE topic = topic" if mysql else "ON CONFLICT DO NOTHING"
         self._lock = threading.Lock()
         self._topics: dict[str, _Keys] = {}
 
@@ -55,7 +55,7 @@ class Parked:
 
         It has a transaction of its own, because on MySQL its reads would start the handler's snapshot.
         """
-        if not record.is_replay and (self._on_failure == "hold" or not self._may_have(connection, record)):
+        if not record.is_replay and not self.may_have(connection, record):
             return False, False
         row = self._row(record)
         with connection.begin():
@@ -72,7 +72,8 @@ class Parked:
 
     def park(self, connection: Connection, record: Record) -> None:
         with connection.begin():
-            run(connection, self._insert, self._row(record))
+            values = "(:group, :id, :topic, :key, :partition, :offset)"
+            run(connection, f"{_INTO} VALUES {values} {self._on_conflict}", self._row(record))
         with self._lock:
             if keys := self._topics.get(record.origin_topic):
                 keys.added[record.key_text] = time.monotonic()
@@ -87,20 +88,26 @@ class Parked:
     # On MySQL, a handler's DDL commits its inbox row, and the process can die before it finds out. So a marker stands
     # in this table while the handler runs. It is only ever seen if such a commit has saved it.
 
-    def mark(self, connection: Connection, record: Record) -> None:
-        run(connection, self._insert, self._marker(record))
+    def mark(self, connection: Connection, records: Sequence[Record]) -> None:
+        values, markers = numbered("('', {}, '', NULL, 0, 0)", [self._marker(record) for record in records])
+        run_on_driver(connection, f"{_INTO} VALUES {values} {self._on_conflict}", markers)
 
-    def unmark(self, connection: Connection, record: Record) -> bool:
-        return run(connection, f"DELETE FROM {_OWN}", self._marker(record)).rowcount > 0
+    def unmark(self, connection: Connection, records: Sequence[Record]) -> bool:
+        ids, markers = numbered("{}", [self._marker(record) for record in records])
+        # A DELETE with a list would scan a table that is this small, and wait for the other workers' markers.
+        delete = (
+            "DELETE inbox_parked FROM inbox_parked FORCE INDEX (PRIMARY)" if records[1:] else "DELETE FROM inbox_parked"
+        )
+        count, _ = run_on_driver(connection, f"{delete} WHERE consumer_group = '' AND event_id IN ({ids})", markers)
+        return count == len(records)
 
     def is_unfinished(self, connection: Connection, record: Record) -> bool:
         applied = "EXISTS (SELECT 1 FROM inbox_events WHERE consumer_group = :owner AND event_id = :event)"
-        row = self._marker(record) | {"owner": self._group, "event": record.id}
+        row = {"group": "", "id": self._marker(record), "owner": self._group, "event": record.id}
         return run(connection, f"SELECT 1 FROM {_OWN} AND {applied}", row).scalar() is not None
 
-    def _marker(self, record: Record) -> dict[str, Any]:
-        digest = hashlib.sha256(f"{self._group}\0{record.id}".encode()).hexdigest()
-        return {"group": "", "id": digest, "topic": "", "key": None, "partition": 0, "offset": 0}
+    def _marker(self, record: Record) -> str:
+        return hashlib.sha256(f"{self._group}\0{record.id}".encode()).hexdigest()
 
     def _row(self, record: Record) -> dict[str, Any]:
         origin = {"topic": record.origin_topic, "partition": record.origin_partition, "offset": record.origin_offset}
@@ -109,7 +116,9 @@ class Parked:
     def _delete(self, connection: Connection, parked_id: str) -> None:
         run(connection, f"DELETE FROM {_OWN}", {"group": self._group, "id": parked_id})
 
-    def _may_have(self, connection: Connection, record: Record) -> bool:
+    def may_have(self, connection: Connection, record: Record) -> bool:
+        if self._on_failure == "hold":
+            return False
         keys = self._keys(connection, record.topic)
         with self._lock:
             if not keys.loaded and not keys.added:

@@ -3,6 +3,7 @@
 from collections import OrderedDict, deque
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass
+from itertools import islice, takewhile
 
 from ._record import Record
 
@@ -44,6 +45,7 @@ class Partition:
         self.queued = self.closing = False
         self.running: Record | None = None
         self.began = 0.0
+        self.pace = 1  # So many events would have fitted the time of a batch in the last step.
         self.outage: Record | None = None  # Only this record is tried, until it reaches the database.
 
     def add(self, record: Record, now: float) -> None:
@@ -71,12 +73,27 @@ class Partition:
             return self._fresh[0]
         return None
 
-    def begin(self, record: Record, now: float) -> None:
-        if self._fresh and self._fresh[0] is record:
-            self._take_fresh()
-        self.running, self.began = record, now
-        if record.began is None:
-            record.began = now
+    def begin(self, first: Record, limit: int, now: float) -> list[Record]:
+        """Returns the record, and those that can follow it in its transaction."""
+        limit, records = limit if first.can_share else 1, [first]
+        self.running, self.began = first, now
+        if first.began is None:
+            first.began = now
+        if queue := self._waiting.get(self._key(first)):
+            return records + list(takewhile(lambda record: record.can_share, islice(queue, 1, limit)))
+        self._take_fresh()
+        while len(records) < limit and self._fresh and self._fresh[0].can_share:
+            record = self._take_fresh()
+            self._waiting.get(self._key(record), records).append(record)
+        return records
+
+    def put_back(self, records: list[Record]) -> None:
+        """Undoes begin for the end of a batch. Those of a waiting key have stayed in its queue."""
+        for record in reversed(records):
+            record.began = None
+            if self._key(record) not in self._waiting:
+                self._fresh.appendleft(record)
+                self.fresh_size += record.size
 
     def wait(self, record: Record) -> None:
         self._waiting.setdefault(self._key(record), deque([record]))

@@ -20,7 +20,7 @@ _ESCAPED_NUL = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000")
 def payload_value(payload: object, table: OutboxTable) -> bytes | str:
     """PostgreSQL misreads the backslashes of a string in a bytea column, and a JSON column refuses bytes."""
     kind = table.types.get("payload", "")
-    is_binary = bool(re.search("bytea|blob|binary", kind))
+    is_binary = kind == "bytea" or "blob" in kind or "binary" in kind
     if isinstance(payload, bytes | bytearray | memoryview):
         body = _limited(bytes(payload))
         return body if is_binary or not kind else _as_text(body, kind, table, is_json=False)
@@ -42,7 +42,8 @@ def _as_json(payload: object) -> bytes:
         raise TypeError(
             "a string payload is ambiguous; pass a pydantic model or a dict, or ready JSON as text.encode()"
         )
-    found = _inspect(payload)
+    if not (found := _inspect(payload)):
+        return _dump(payload, found)
     if unloaded := [finding.value for finding in found if isinstance(finding.value, Unloaded)]:
         for each in unloaded:
             getattr(*each)

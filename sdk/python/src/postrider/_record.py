@@ -15,6 +15,7 @@ _LAST_TIMESTAMP = 2.5e11  # A datetime ends with the year 9999.
 PARKED_ID_BYTES = 255
 PARKED_KEY_CHARACTERS = 191
 TYPE_HEADERS = ("event_type", "ce_type", "eventType")
+_TIME_HEADERS = ("postrider_replay_origin_time", "postrider_origin_time")
 
 
 class Step(Enum):
@@ -54,23 +55,29 @@ class Record:
     is_behind: bool = False
     is_contested: bool = False  # An earlier owner of its partition may hold its inbox row.
     is_halted: bool = False  # Its partition is about to be read again from an earlier offset.
+    is_alone: bool = False  # It shares no transaction, because it is unusual or has been in a batch that failed.
     unapplied: bool = False  # The inbox has taken it for new.
     inbox_row: object = None  # This is processed_at of the row that the last unfinished attempt inserted.
 
     def __post_init__(self) -> None:
-        self.headers = {name: value or b"" for name, value in self.raw_headers or ()}
+        self.headers: dict[str, bytes] = {}
         self.size = _OVERHEAD_BYTES + len(self.key or b"") + len(self.value or b"")
-        self.size += sum(_HEADER_BYTES + len(name) + len(value or b"") for name, value in self.raw_headers or ())
+        for name, value in self.raw_headers or ():
+            self.headers[name] = value = value or b""
+            self.size += _HEADER_BYTES + len(name) + len(value)
         self.is_replay = self.topic == f"{self.group}.replay"
         self.is_discard = self.is_replay and "postrider_replay_discard" in self.headers
         self.is_release = self.is_discard and "postrider_replay_release" in self.headers
-        self.origin_topic = self.earlier("postrider_dead_topic") or self.topic
-        self.origin_partition = _number(self.earlier("postrider_dead_partition"), self.partition)
-        self.origin_offset = _number(self.earlier("postrider_dead_offset"), self.offset)
-        named, known = self.header("event_id", "id", "ce_id"), self.earlier("postrider_dead_event_id")
-        # The id may have come from the value, which a discard lacks.
-        is_known = known and (self.is_discard or not named) and known != self._position_id()
-        self.name(known if is_known else named, self.header(*TYPE_HEADERS))
+        self.origin_topic, self.origin_partition, self.origin_offset = self.topic, self.partition, self.offset
+        named = self.header("event_id", "id", "ce_id")
+        if self.is_replay:
+            self.origin_topic = self.header("postrider_dead_topic") or self.topic
+            self.origin_partition = _number(self.header("postrider_dead_partition"), self.partition)
+            self.origin_offset = _number(self.header("postrider_dead_offset"), self.offset)
+            known = self.header("postrider_dead_event_id")
+            # The id may have come from the value, which a discard lacks.
+            named = known if known and (self.is_discard or not named) and known != self._position_id() else named
+        self.name(named, self.header(*TYPE_HEADERS))
 
     def name(self, event_id: str, event_type: str) -> None:
         self.id = "" if len(event_id) > 255 or "\0" in event_id else event_id  # The inbox could not store those.
@@ -88,6 +95,11 @@ class Record:
     @property
     def is_retried(self) -> bool:
         return self.attempts > 1 and self.step is Step.ATTEMPT
+
+    @property
+    def can_share(self) -> bool:
+        """Reports whether it may be part of a batch."""
+        return not (self.is_alone or self.is_replay or self.error)
 
     @property
     def parked_id(self) -> str:
@@ -141,12 +153,18 @@ class Record:
             return datetime.fromtimestamp(self.timestamp, UTC)
         return self.origin_time()
 
+    def origin_seconds(self) -> float:
+        """This is origin_time as a Unix time, except that it can be in the future."""
+        if self.timestamp >= 0 and self.headers.keys().isdisjoint(_TIME_HEADERS):
+            return self.timestamp
+        return self.origin_time().timestamp()
+
     def origin_time(self) -> datetime:
         """Returns the event's earliest known time. A replay has a new timestamp, and the old one in a header."""
         times = [datetime.now(UTC)]
         if 0 <= self.timestamp < times[0].timestamp():
             times.append(datetime.fromtimestamp(self.timestamp, UTC))
-        for name in self.headers.keys() & ("postrider_replay_origin_time", "postrider_origin_time"):
+        for name in self.headers.keys() & _TIME_HEADERS:
             # Some of the relay's header formats wrap the time in JSON.
             if match := re.search(r"\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)", self.header(name)):
                 with suppress(ValueError, OverflowError):

@@ -82,30 +82,44 @@ class Sessions:
 
     def run(self, connection: Connection, entry: Entry, given: Event[Any], commit: Callable[[], None]) -> None:
         """Calls the handler, and then the session's hooks around commit."""
-        with (
-            self._open(connection, entry.session_class) as (session, for_handler),
-            lending(self.scoped, self.engine, for_handler) as end_loan,
-            self.context(),
-        ):
-            session.begin()
-            # Joining now also covers a handler that names the engine in bind_arguments.
-            session.connection(bind_arguments={"bind": connection})
-            session._postrider_changed = False
-            transaction = connection.get_nested_transaction() or connection.get_transaction()
-            try:
-                self._call(entry, for_handler, given)
-                if session._postrider_abandoned:
-                    raise ConsumerError(f"the session was closed by an exception, amid its changes; {_ADVICE}")
-                session._postrider_commit = commit
-                session.commit()
-            except InvalidRequestError as error:
-                if session._postrider_commit or not transaction or transaction.is_active:
-                    raise
-                raise ConsumerError(ROLLED_BACK) from error
-            end_loan()  # Flask's teardown follows, which cannot use a session that has committed.
+        with self.joined(connection, entry) as (session, for_handler):
+            self.call(entry, session, for_handler, given)
+            session._postrider_commit = commit
 
-    def _call(self, entry: Entry, session: object, given: Event[Any]) -> None:
-        result = entry.handler(session, given)
+    @contextmanager
+    def joined(self, connection: Connection, entry: Entry) -> Iterator[tuple[HandlerSession, object]]:
+        """Yields a session and what the handler gets for it, and commits that session after the block."""
+        session, for_handler = self._open(connection, entry.session_class)
+        transaction = connection.get_nested_transaction() or connection.get_transaction()
+        try:
+            with lending(self.scoped, self.engine, for_handler) as end_loan, self.context():
+                session.begin()
+                # Joining now also covers a handler that names the engine in bind_arguments.
+                session.connection(bind_arguments={"bind": connection})
+                session._postrider_changed = False
+                yield session, for_handler
+                session.commit()
+                end_loan()  # Flask's teardown follows, which cannot use a session that has committed.
+        except InvalidRequestError as error:
+            if session._postrider_commit or not transaction or transaction.is_active:
+                raise
+            raise ConsumerError(ROLLED_BACK) from error
+        finally:
+            session._postrider_close()
+
+    def has_own_commit(self, entry: Entry) -> bool:
+        """Reports whether the session's class overrides commit, whose parts a batch could not take apart."""
+        wanted = getattr(entry.session_class, "sync_session_class", entry.session_class)
+        return not (self.sync_class.commit is getattr(wanted, "commit", Session.commit) is Session.commit)
+
+    def call(self, entry: Entry, session: HandlerSession, for_handler: object, given: Event[Any]) -> None:
+        result = entry.handler(for_handler, given)
+        if result is not None or self.async_class:
+            self._finish(result)
+        if session._postrider_abandoned:
+            raise ConsumerError(f"the session was closed by an exception, amid its changes; {_ADVICE}")
+
+    def _finish(self, result: Any) -> None:  # noqa: ANN401 - It is whatever the handler has returned.
         if self.async_class and inspect.isawaitable(result):
             result = await_only(result)
         elif self.async_class:  # It was registered after the start, and none of its statements was awaited.
@@ -115,8 +129,7 @@ class Sessions:
         if inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise RejectedError("permanent", f"the handler {GENERATOR}")
 
-    @contextmanager
-    def _open(self, connection: Connection, wanted: type | None) -> Iterator[tuple[HandlerSession, object]]:
+    def _open(self, connection: Connection, wanted: type | None) -> tuple[HandlerSession, object]:
         options = {**self.options, "join_transaction_mode": "rollback_only"}
         wanted_sync = getattr(wanted, "sync_session_class", wanted)
         sync_class: Any = self.sync_class  # mypy takes a class for unhashable.
@@ -132,10 +145,7 @@ class Sessions:
         else:
             session = for_handler = session_class(**options | {"bind": connection})
         session._postrider_connection = connection
-        try:
-            yield session, for_handler
-        finally:
-            session._postrider_close()
+        return session, for_handler
 
 
 def _engine_of(options: Mapping[str, Any]) -> object:

@@ -11,9 +11,10 @@ from typing import Any
 import sqlalchemy
 from sqlalchemy.util import await_only
 
+from ._batch import Batches
 from ._errors import ConsumerError, DisconnectedError, error_class, reason, summary
 from ._handlers import Event, Handlers
-from ._inbox import APPLIED, Inbox
+from ._inbox import APPLIED, IGNORED, Inbox
 from ._metrics import Metrics
 from ._policy import OnFailure, wait_kind
 from ._record import Record, Step
@@ -27,9 +28,15 @@ _LIBRARIES = tuple(directory + os.sep for directory in (os.path.dirname(__file__
 
 class Steps:
     def __init__(
-        self, inbox: Inbox, handlers: Handlers, on_failure: OnFailure, on_dead_letter: OnDeadLetter | None, group: str
+        self,
+        inbox: Inbox,
+        batches: Batches,
+        handlers: Handlers,
+        on_failure: OnFailure,
+        on_dead_letter: OnDeadLetter | None,
+        group: str,
     ) -> None:
-        self.inbox, self.metrics = inbox, Metrics(group)
+        self.inbox, self.batches, self.metrics = inbox, batches, Metrics(group)
         self._handlers, self._holds, self._on_dead_letter = handlers, on_failure == "hold", on_dead_letter
 
     def run(self, record: Record, raise_if_canceled: Callable[[], None]) -> BaseException | None:
@@ -49,11 +56,29 @@ class Steps:
         if record.step is Step.PARK and record.error:
             self._announce(record, record.error)
         else:
-            is_new = outcome in (APPLIED, "ignoring")
-            self.metrics.attempted(record, "ok" if is_new else "duplicate", time.monotonic() - began)
-            if log.isEnabledFor(logging.INFO):
-                log.info("%s %s", outcome, record, extra=record.log_fields())
+            self._report(record, outcome, time.monotonic() - began)
         return None
+
+    def run_batch(
+        self, records: list[Record], reach: Callable[[Record], None], raise_if_canceled: Callable[[], None]
+    ) -> int | None:
+        """Returns how many of the records are finished, or None if the batch has failed."""
+        began = time.monotonic()
+        try:
+            outcomes = self.batches.apply(records, reach, raise_if_canceled)
+        except BaseException as error:
+            raise_if_canceled()
+            log.info("the batch at %s is split: %s", records[0].position, summary(error))
+            return None
+        took = time.monotonic() - began
+        for record, outcome in zip(records, outcomes, strict=False):
+            self._report(record, outcome, took / len(outcomes))
+        return len(outcomes)
+
+    def _report(self, record: Record, outcome: str, took: float) -> None:
+        self.metrics.attempted(record, "ok" if outcome in (APPLIED, IGNORED) else "duplicate", took)
+        if log.isEnabledFor(logging.INFO):
+            log.info("%s %s", outcome, record, extra=record.log_fields())
 
     def _announce(self, record: Record, error: BaseException) -> None:
         kind, fields = error_class(error), record.log_fields(summary(error))

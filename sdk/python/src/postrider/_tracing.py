@@ -1,7 +1,7 @@
 """Carries a trace from the writer to the handler, if the service has OpenTelemetry."""
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 
 from ._record import Record
 
@@ -24,12 +24,17 @@ def current_trace() -> dict[str, str]:
     return headers
 
 
+def continued_trace(record: Record) -> AbstractContextManager[None]:
+    """Runs a handler in a span whose parent is the writer's. Without an SDK, there can only be a trace to pass on."""
+    if _propagator and (
+        "traceparent" in record.headers or not isinstance(trace.get_tracer_provider(), trace.ProxyTracerProvider)
+    ):
+        return _span(record, _propagator)
+    return nullcontext()
+
+
 @contextmanager
-def continued_trace(record: Record) -> Iterator[None]:
-    """Runs a handler in a span whose parent is the writer's."""
-    if not _propagator:
-        yield
-        return
+def _span(record: Record, propagator: "TraceContextTextMapPropagator") -> Iterator[None]:
     attributes = {
         "messaging.system": "kafka",
         "messaging.operation.name": "process",
@@ -39,7 +44,7 @@ def continued_trace(record: Record) -> Iterator[None]:
         "messaging.message.id": record.id,
     }
     carried = {name: value for name in ("traceparent", "tracestate") if (value := record.header(name))}
-    token = context.attach(_propagator.extract(carried, context.Context()))
+    token = context.attach(propagator.extract(carried, context.Context()))
     try:
         # An exception's message can quote the payload, so the span gets only its type.
         with _tracer.start_as_current_span(

@@ -30,15 +30,18 @@ class Workers(ABC):
 
     def __init__(self, steps: Steps, policy: Policy, count: int, submit: Callable[[Partition], None]) -> None:
         self.steps, self.skips = steps, policy.on_failure == "skip"
-        self.backlog = Backlog(policy, count, submit)
+        self.backlog = Backlog(policy, count, submit, batch=steps.batches.size)
 
     @abstractmethod
     def start(self, function: Callable[[], _Result]) -> Future[_Result]:
         """Runs something that uses the database, for a thread of the consumer's own."""
 
     def _attempt(self, partition: Partition, raise_if_canceled: Callable[[], None] = lambda: None) -> None:
-        if record := self.backlog.begin(partition):
-            self.backlog.end(partition, record, self.steps.run(record, raise_if_canceled))
+        if len(records := self.backlog.begin(partition)) == 1:
+            self.backlog.end(partition, records[0], self.steps.run(records[0], raise_if_canceled))
+        elif records:
+            finished = self.steps.run_batch(records, partial(self.backlog.reach, partition), raise_if_canceled)
+            self.backlog.end_batch(partition, records, finished)
 
 
 class Threads(Workers):

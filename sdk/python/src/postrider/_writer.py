@@ -1,9 +1,9 @@
-"""Writes an event in the caller's transaction."""
+"""Writes events in the caller's transaction."""
 
 from __future__ import annotations
 
 import uuid
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING, Any
 
@@ -11,12 +11,11 @@ import sqlalchemy
 from sqlalchemy.orm import Session, scoped_session
 
 from ._arguments import async_session, is_after_flush, sync_session
-from ._database import require_transaction, stored_time
-from ._fields import check_aggregate_id, check_names, headers_value
+from ._database import require_transaction
+from ._outbox_rows import NewEvent, Row, insert, row_of
 from ._outbox_table import describe, require_columns
-from ._payload import payload_value
 from ._routing import locate
-from ._schedule import due_value
+from ._tracing import current_trace
 
 if TYPE_CHECKING:  # It needs greenlet, which a synchronous service may lack.
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, async_scoped_session
@@ -56,54 +55,69 @@ def write_event(
         columns: The table's other columns.
     """
     session = sync_session(session, "write_event")
-    check_aggregate_id(aggregate_id)
     if not isinstance(time_zone, tzinfo | None):  # A table of the caller's own can have a column of this name.
         columns["time_zone"], time_zone = time_zone, None
-    in_flush = is_after_flush(session, "write_event")
+    event = NewEvent(
+        event_type,
+        payload,
+        aggregate_type=aggregate_type,
+        aggregate_id=aggregate_id,
+        event_id=event_id,
+        topic=topic,
+        message_key=message_key,
+        headers=headers,
+        not_before=not_before,
+        columns=columns,
+    )
+    return _write(session, "write_event", [event], table, time_zone, bind)[0]
 
+
+def write_events(
+    session: Session | scoped_session[Any],
+    events: Iterable[NewEvent],
+    *,
+    table: str | None = None,
+    time_zone: tzinfo | None = None,
+    bind: sqlalchemy.Engine | None = None,
+) -> list[str]:
+    """Adds events in their order, with one flush and few statements, and returns their ids.
+
+    It makes the checks of write_event, and adds none if one is invalid.
+    """
+    session, listed = sync_session(session, "write_events"), list(events)
+    for event in listed:
+        if not isinstance(event, NewEvent):
+            raise TypeError(f"write_events got a {type(event).__name__}; pass each event as a NewEvent")
+    return _write(session, "write_events", listed, table, time_zone, bind)
+
+
+def _write(
+    session: Session,
+    function: str,
+    events: list[NewEvent],
+    table: str | None,
+    time_zone: tzinfo | None,
+    bind: sqlalchemy.Engine | None,
+) -> list[str]:
+    in_flush = is_after_flush(session, function)
     connection, outbox = locate(session, table, bind)
     require_transaction(connection)
-    if columns:  # Otherwise the flush comes first, because MySQL's catalog starts the snapshot.
+    # Otherwise the flush comes first, because MySQL's catalog starts the snapshot.
+    if columns := {column for event in events for column in event.columns}:
         require_columns(connection, outbox, columns)
     if not in_flush:
         session.flush()
 
-    target = describe(connection, outbox)
-    event_id = str(event_id or uuid.uuid4())
-    row: dict[str, object] = {
-        "event_id": event_id,
-        "aggregate_type": aggregate_type,
-        "aggregate_id": str(aggregate_id),
-        "event_type": event_type,
-        "payload": payload_value(payload, target),
-    }
-    if encoded := headers_value(headers, target):
-        row["headers"] = encoded
-    named = {name: value for name, value in (("topic", topic), ("message_key", message_key)) if value is not None}
-    for column, value in (named | columns).items():
-        # The times of another table may be local ones, so they pass as they are.
-        if target.is_own and isinstance(value, datetime) and value.utcoffset() is not None:
-            value = stored_time(target.database, value)
-        elif target.is_own and column == "message_key" and isinstance(value, int | uuid.UUID):
-            value = str(value)
-        row[column] = value
-    if not_before is not None:
-        if "next_retry_at" in columns:
-            raise ValueError("not_before and next_retry_at fill the same column; pass only not_before")
-        if (due := due_value(not_before, time_zone, target)) is not None:
-            row["next_retry_at"] = due
-    check_names(row, target)
-    require_columns(connection, outbox, row)
-    # aiomysql cannot send bytes beside PyMySQL 1.2, which it is installed with.
-    if connection.dialect.driver == "aiomysql" and isinstance(body := row["payload"], bytes):
-        row["payload"] = sqlalchemy.func.unhex(body.hex())
-
-    for column in row:
-        outbox.append_column(sqlalchemy.column(column))
-    computed = {column: value for column, value in row.items() if isinstance(value, sqlalchemy.ColumnElement)}
-    bound = {column: value for column, value in row.items() if column not in computed}
-    connection.execute(outbox.insert().values(computed), bound)
-    return event_id
+    target, trace, rows = describe(connection, outbox), current_trace(), list[Row]()
+    try:
+        for event in events:
+            rows.append(row_of(event, target, time_zone, trace))
+    except (TypeError, ValueError) as error:
+        if function == "write_events":
+            error.add_note(f"This is about events[{len(rows)}].")
+        raise
+    insert(connection, outbox, target, rows)
+    return [str(row["event_id"]) for row in rows]
 
 
 async def write_event_async(
@@ -141,4 +155,18 @@ async def write_event_async(
             bind=bind.sync_engine if bind else None,
             **columns,
         )
+    )
+
+
+async def write_events_async(
+    session: AsyncSession | async_scoped_session[Any],
+    events: Iterable[NewEvent],
+    *,
+    table: str | None = None,
+    time_zone: tzinfo | None = None,
+    bind: AsyncEngine | None = None,
+) -> list[str]:
+    """This is write_events for an AsyncSession."""
+    return await async_session(session, "write_events").run_sync(
+        write_events, events, table=table, time_zone=time_zone, bind=bind.sync_engine if bind else None
     )

@@ -115,9 +115,14 @@ def _select(
     connection: Connection, outbox: TableClause, condition: str, values: Mapping[str, object], order: str = "id"
 ) -> Sequence[Any]:
     database = database_of(connection.dialect)
-    name = for_text(quoted(database, outbox.schema, outbox.name))
-    query = _EVENTS.format(_JSON_TEXT if database == "postgres" else "NULL", name, condition, order)
+    query = _EVENTS.format(
+        _JSON_TEXT if database == "postgres" else "NULL", _name(connection, outbox), condition, order
+    )
     return connection.execute(text(query), values).all()
+
+
+def _name(connection: Connection, outbox: TableClause) -> str:
+    return for_text(quoted(database_of(connection.dialect), outbox.schema, outbox.name))
 
 
 def _options(session: Session) -> dict[str, Any]:
@@ -143,19 +148,22 @@ class _Delivery:
             # On SQLite, the writer rounds a due time up to a millisecond.
             limit = stored_time(database, until + timedelta(microseconds=999 if database == "sqlite" else 0))
             for listed in self._unapplied("next_retry_at <= :until", "next_retry_at, id", until=limit):
+                newest = self.connection.scalar(text(f"SELECT max(id) FROM {_name(self.connection, self.outbox)}"))
                 # An earlier handler may have canceled or moved it.
                 for row in self._unapplied(
                     "next_retry_at <= :until AND event_id = :id", until=limit, id=listed.event_id
                 ):
-                    applied += self._apply(row) + self._drain()
+                    applied += self._apply(row) + self._drain(after=newest)
+            applied += self._drain()  # A handler may have made an older event due.
         _refresh(self.session)
         return applied
 
-    def _drain(self) -> int:
+    def _drain(self, after: int = 0) -> int:
         now = _NOW.get(database_of(self.connection.dialect), "UTC_TIMESTAMP(6)")
         applied = 0
         for _ in range(_MAX_ROUNDS):
-            due = self._unapplied(f"(status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at <= {now})")
+            is_due = f"(status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at <= {now})"
+            due = self._unapplied(f"id > :after AND {is_due}", after=after)
             if not (more := sum(map(self._apply, due))):
                 return applied
             applied += more

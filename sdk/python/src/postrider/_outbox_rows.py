@@ -1,0 +1,95 @@
+"""Turns events into rows of an outbox, and inserts those. All values are checked before the first INSERT."""
+
+import uuid
+from collections.abc import Mapping
+from dataclasses import KW_ONLY, dataclass, field
+from datetime import datetime, tzinfo
+from itertools import groupby
+from typing import cast
+
+from sqlalchemy import ColumnElement, Connection, TableClause, bindparam, column, func
+
+from ._database import stored_time
+from ._fields import check_aggregate_id, check_names, headers_value
+from ._outbox_table import OutboxTable, require_columns
+from ._payload import payload_value
+from ._schedule import due_value
+
+Row = dict[str, object]
+
+_NULL_BY_DEFAULT = frozenset(("headers", "topic", "message_key", "next_retry_at"))
+
+
+@dataclass(slots=True)
+class NewEvent:
+    """An event for write_events. Its fields are the arguments of write_event, with any other columns in a mapping."""
+
+    event_type: str
+    payload: object = field(repr=False)
+    _: KW_ONLY
+    aggregate_type: str
+    aggregate_id: str | int | uuid.UUID
+    event_id: str | uuid.UUID | None = None
+    topic: str | None = None
+    message_key: str | int | uuid.UUID | None = None
+    headers: Mapping[str, str] | None = field(default=None, repr=False)
+    not_before: datetime | None = None
+    columns: Mapping[str, object] = field(default_factory=dict, repr=False)
+
+    def __post_init__(self) -> None:
+        check_aggregate_id(self.aggregate_id)
+
+
+def row_of(event: NewEvent, table: OutboxTable, zone: tzinfo | None, trace: Mapping[str, str]) -> Row:
+    row: Row = {
+        "event_id": str(event.event_id or uuid.uuid4()),
+        "aggregate_type": event.aggregate_type,
+        "aggregate_id": str(event.aggregate_id),
+        "event_type": event.event_type,
+        "payload": payload_value(event.payload, table),
+    }
+    if (event.headers or trace) and (encoded := headers_value(event.headers, table, trace)):
+        row["headers"] = encoded
+    if event.topic is not None:
+        row["topic"] = event.topic
+    if (key := event.message_key) is not None:
+        row["message_key"] = str(key) if table.is_own and isinstance(key, int | uuid.UUID) else key
+    for name, value in event.columns.items():
+        # The times of another table may be local ones, so they pass as they are.
+        if table.is_own and isinstance(value, datetime) and value.utcoffset() is not None:
+            value = stored_time(table.database, value)
+        row[name] = value
+    if event.not_before is not None:
+        if "next_retry_at" in event.columns:
+            raise ValueError("not_before and next_retry_at fill the same column; pass only not_before")
+        if (due := due_value(event.not_before, zone, table)) is not None:
+            row["next_retry_at"] = due
+    check_names(row, table)
+    return row
+
+
+def insert(connection: Connection, outbox: TableClause, table: OutboxTable, rows: list[Row]) -> None:
+    """Neighbours with the same columns share a statement."""
+    names = {name for row in rows for name in row}
+    require_columns(connection, outbox, names)
+    for name in names:
+        outbox.append_column(column(name))
+    if table.is_own and (optional := dict.fromkeys(names & _NULL_BY_DEFAULT)):
+        rows = [optional | row for row in rows]
+    # aiomysql cannot send bytes beside PyMySQL 1.2, which it is installed with.
+    as_hex = connection.dialect.driver == "aiomysql"
+    computes = any(issubclass(kind, ColumnElement) for kind in {type(value) for row in rows for value in row.values()})
+    for _, neighbours in groupby(
+        rows, lambda row: id(row) if computes and _computed(row) else (row.keys(), type(row["payload"]))
+    ):
+        part = list(neighbours)
+        if computed := _computed(part[0]):
+            part = [{name: value for name, value in part[0].items() if name not in computed}]
+        if as_hex and isinstance(part[0]["payload"], bytes):
+            computed["payload"] = func.unhex(bindparam("payload"))
+            part = [row | {"payload": cast(bytes, row["payload"]).hex()} for row in part]
+        connection.execute(outbox.insert().values(computed), part)
+
+
+def _computed(row: Row) -> Row:
+    return {name: value for name, value in row.items() if isinstance(value, ColumnElement)}
