@@ -19,10 +19,12 @@ import org.apache.kafka.common.TopicPartition;
 
 /**
  * The fetched records, between the thread that polls Kafka and the workers that run handlers. Each partition has at
- * most one record at work, and a wait for a retry holds no worker.
+ * most one record or batch at work, and a wait for a retry holds no worker.
  */
 final class Backlog {
     private static final long LONGEST_REST = Duration.ofSeconds(30).toNanos();
+    // A batch is sized to take at most about this long, because it holds its locks until its end.
+    private static final long BATCH_TIME = Duration.ofMillis(500).toNanos();
     // Nothing signals that a retry has come due.
     private static final int TICK_MILLIS = 20;
 
@@ -35,6 +37,8 @@ final class Backlog {
     private final Map<TopicPartition, Partition> partitions = new LinkedHashMap<>();
     // These include partitions that have been revoked.
     private final Map<TopicPartition, Attempt> running = new HashMap<>();
+    // So many events would have fitted the time of a batch in each partition's last step.
+    private final Map<TopicPartition, Long> paces = new HashMap<>();
     // The copier waits apart from the workers, so that the events that succeed do not wake it.
     private final Runnable wakeCopier;
     private final Policy policy;
@@ -97,17 +101,54 @@ final class Backlog {
         };
     }
 
+    /** Returns a record that has begun, with those that may share its transaction. Several need endBatch. */
+    synchronized List<Delivery> extend(Delivery first, int limit) {
+        long size = Math.min(limit, paces.getOrDefault(first.partition, 1L));
+        List<Delivery> batch = running.get(first.partition).partition().extend(first, (int) size);
+        first.attempts -= batch.size() > 1 ? 1 : 0;
+        return batch;
+    }
+
+    /** Names the event of a batch whose handler runs next. If the batch fails, it will not be in another. */
+    synchronized void reach(Delivery delivery) {
+        running.get(delivery.partition).partition().running = delivery;
+        delivery.began = now();
+        delivery.alone = true;
+    }
+
+    /** Takes the number of finished records, which is negative after a failure. That uses no attempt. */
+    synchronized void endBatch(List<Delivery> batch, int finished) {
+        TopicPartition place = batch.get(0).partition;
+        long begun = batch.stream().filter(delivery -> delivery.alone).count();
+        Partition partition = release(place, finished < 0 ? begun : finished).partition();
+        if (finished < 0 && begun == 0) { // No handler can be at fault.
+            batch.forEach(delivery -> delivery.alone = true);
+        }
+        batch.subList(0, Math.max(finished, 0)).forEach(delivery -> partition.finish(delivery, now()));
+        partition.putBack(batch.subList(Math.max(finished, 0), batch.size()));
+        if (partition.bytes == 0) {
+            partitions.remove(place, partition);
+        }
+        notifyAll();
+    }
+
+    private Attempt release(TopicPartition place, long events) {
+        Attempt attempt = running.remove(place);
+        attempt.partition().running = null;
+        paces.put(place, events * BATCH_TIME / Math.max(now() - attempt.began(), 1));
+        return attempt;
+    }
+
     /** Ends a step. Without a failure, the record is finished. */
     synchronized void end(Delivery delivery, Failure failure) {
         long now = now();
-        Attempt attempt = running.remove(delivery.partition);
+        Attempt attempt = release(delivery.partition, 1);
         Partition partition = attempt.partition();
         long took = now - attempt.began();
         // Slow retries get at most half of the time, so that they cannot starve the rest.
         if (delivery.attempts > 1 && delivery.step == Step.ATTEMPT) {
             retriesResumeAt = now + Math.min(took / workers, LONGEST_REST);
         }
-        partition.running = null;
         partition.outage = failure != null && failure.kind == Kind.UNREACHABLE ? delivery : null;
         if (failure != null) {
             partition.hold(delivery);

@@ -157,6 +157,13 @@ final class DatabaseTransaction implements TransactionSynchronization, PriorityO
         return failure;
     }
 
+    /** Runs the callbacks that precede the commit, for one event of a batch. */
+    void asIfCommitting(Runnable callbacks) {
+        committing = true;
+        callbacks.run();
+        committing = false;
+    }
+
     /** Sets what runs after all of the service's callbacks. If it throws, the transaction rolls back. */
     void checkBeforeCommit(Runnable check) {
         lastCheck = check;

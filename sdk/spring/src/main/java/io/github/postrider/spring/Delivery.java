@@ -31,6 +31,8 @@ final class Delivery {
     // This is about what the JVM needs for a record beside its bytes.
     private static final int OVERHEAD_BYTES = 1024;
     private static final int HEADER_OVERHEAD_BYTES = 100;
+    // After so many new events, a partition is taken to be past the one on which its last owner may have frozen.
+    private static final int CONTESTED_EVENTS = 1000;
 
     final ConsumerRecord<byte[], byte[]> record;
     final TopicPartition partition;
@@ -64,6 +66,8 @@ final class Delivery {
     boolean handled;
     /** Whether the log has named it as a possible cause of the previous owner's death. */
     boolean named;
+    /** Whether it shares no transaction, because it is unusual or has been in a batch that failed. */
+    boolean alone;
     /** Whether the inbox has taken it for new. */
     boolean unapplied;
     /** The processed_at of the inbox row that the last unfinished attempt inserted. */
@@ -133,6 +137,20 @@ final class Delivery {
     /** Whether the partition's previous owner can have had it. */
     boolean isInherited() {
         return track == null || record.offset() < track.log().end();
+    }
+
+    /** Whether a previous owner that has frozen is likely to hold its inbox row. */
+    boolean isContested() {
+        return attempts > 1 || (isInherited() && (track == null || track.handled.get() < CONTESTED_EVENTS));
+    }
+
+    /** Whether it may have killed the previous owner, which handled so many events at once. */
+    boolean isSuspect(int batch) {
+        return track != null && track.suspect && track.handled.get() < batch && isInherited();
+    }
+
+    boolean canShare() {
+        return !alone && !replayed && failure == null;
     }
 
     boolean isDiscard() {
@@ -207,7 +225,10 @@ final class Delivery {
 
     /** Some of the relay's header formats wrap the time in quotes or JSON. */
     private static Instant parseTime(String text) {
-        var match = TIME.matcher(text == null ? "" : text);
+        if (text == null) {
+            return null;
+        }
+        var match = TIME.matcher(text);
         try {
             return match.find() ? Instant.parse(match.group()) : null;
         } catch (DateTimeParseException e) {

@@ -14,8 +14,9 @@ import org.springframework.util.Assert;
  */
 record GroupSettings(String prefix, String group, Set<String> topics, boolean createTopics, Set<String> ignoredTypes,
         OnFailure onFailure, Duration retryFor, Duration unknownTypeFor, boolean continueOnLoss, Start start,
-        Integer concurrency, String keyFile, InboxSchema schema) {
+        Integer concurrency, int batch, String keyFile, InboxSchema schema) {
     static final String TOP_LEVEL = "postrider.";
+    private static final int MAX_BATCH = 1000;
 
     GroupSettings {
         Assert.isTrue(group == null || group.matches("[\\w.-]{1,242}"), () -> "the group '" + group
@@ -29,6 +30,7 @@ record GroupSettings(String prefix, String group, Set<String> topics, boolean cr
         Assert.isTrue(!retryFor.isNegative() && !unknownTypeFor.isNegative(),
                 prefix + "retry-for and unknown-type-for cannot be negative");
         Assert.isTrue(concurrency == null || concurrency > 0, prefix + "concurrency must be at least 1");
+        Assert.isTrue(batch > 0 && batch <= MAX_BATCH, prefix + "batch must be from 1 to " + MAX_BATCH);
     }
 
     boolean isTopLevel() {

@@ -91,8 +91,8 @@ final class Handlers {
         Assert.state(type != null && !type.isBlank(), "a handler has no event type; name one");
         Assert.state(Libraries.KAFKA, () -> type + " has a handler, but " + PostriderConsumer.NO_KAFKA);
         Assert.state(!NO_PAYLOADS.matcher(handler.payloadType().getTypeName()).find(), () -> "the handler of " + type
-                + " takes a " + handler.payloadType().getTypeName() + ", but it gets one event at a time, and batches "
-                + "are not supported; take the payload, or an Event of it, which also has the record");
+                + " takes a " + handler.payloadType().getTypeName() + ", but it gets one event at a time, even with "
+                + "postrider.batch; take the payload, or an Event of it, which also has the record");
         Assert.state(!settings.ignoredTypes().contains(type),
                 () -> type + " is both handled and ignored; remove it from " + settings.prefix() + "ignored-types");
         Assert.state(byType.put(type, handler) == null,

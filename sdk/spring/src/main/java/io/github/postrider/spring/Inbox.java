@@ -7,6 +7,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 import javax.sql.DataSource;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -30,12 +31,17 @@ final class Inbox {
         }
     }
 
+    /** Inserts inbox rows and runs their handlers. */
+    interface Handling {
+        Outcome run(DatabaseTransaction transaction) throws Exception;
+    }
+
+    static final String CALLBACK_FAILED = "{} is applied, but a callback after its commit failed with {}";
+    static final String ABORTED = "the handler rolled back or caught a database error; let such errors propagate";
     private static final Logger log = LoggerFactory.getLogger(Inbox.class);
     private static final Duration TOO_RECENT_TO_BE_PRUNED = Duration.ofMinutes(30);
     private static final Duration CLOCK_SKEW = Duration.ofMinutes(5);
     private static final String STOPPED = "the consumer has stopped";
-    private static final String ABORTED =
-            "the handler rolled back or caught a database error; let such errors propagate";
 
     final Parked parked;
     /** It is told when the database did not answer before a handler began. */
@@ -63,22 +69,33 @@ final class Inbox {
         if (isIgnored(delivery) && !delivery.replayed) {
             return Outcome.IGNORED;
         }
-        delivery.handled = false;
         try {
-            requireUnheld(delivery);
+            return attempt(delivery, () -> {
+                Standing standing = parked.lookUp(delivery);
+                findBareId(delivery);
+                // Only its replay may apply a parked event.
+                return standing.parked() && !delivery.replayed ? Outcome.PARKED : applyAlone(delivery, standing);
+            });
+        } catch (Failure failure) {
+            throw hasSurvived(delivery) ? partlyApplied(failure.getCause()) : failure;
+        }
+    }
+
+    /** Runs the work for an event, or for a batch that begins with it. It throws only a Failure. */
+    <T> T attempt(Delivery first, Supplier<T> work) {
+        first.handled = false;
+        try {
+            requireUnheld(first);
             prepare();
-            Standing standing = parked.lookUp(delivery);
-            findBareId(delivery);
-            // Only its replay may apply a parked event.
-            return standing.parked() && !delivery.replayed ? Outcome.PARKED : inTransaction(delivery, standing);
+            return work.get();
         } catch (RuntimeException | Error e) {
             // A handler may have restored its interrupt, which would fail the pool's next connection.
             Thread.interrupted();
             Failure failure = closed ? new Failure(Kind.UNAVAILABLE, STOPPED, e) : Failure.of(e);
-            if (!delivery.handled && failure.isOutage()) {
+            if (!first.handled && failure.isOutage()) {
                 onOutage.accept(failure);
             }
-            throw hasSurvived(delivery) ? partlyApplied(failure.getCause()) : failure;
+            throw failure;
         }
     }
 
@@ -111,7 +128,7 @@ final class Inbox {
 
     /** A CloudEvent that was stored without its source is a duplicate too. The read must not start the snapshot. */
     private void findBareId(Delivery delivery) {
-        if (delivery.bareId != null && apart(sql -> table(sql).has(delivery.bareId))) {
+        if (delivery.bareId != null && apart(sql -> table(sql).hasAny(List.of(delivery.bareId)))) {
             delivery.id = delivery.bareId;
         }
     }
@@ -136,23 +153,33 @@ final class Inbox {
         }
     }
 
+    private Outcome applyAlone(Delivery delivery, Standing standing) {
+        return inTransaction(List.of(delivery), transaction -> {
+            Outcome outcome = claim(transaction, delivery, standing);
+            if (outcome == Outcome.APPLIED) {
+                handle(delivery);
+            }
+            return outcome;
+        });
+    }
+
     /** TransactionTemplate is not used, because it can log the handler's exception. */
-    private Outcome inTransaction(Delivery delivery, Standing standing) {
+    Outcome inTransaction(List<Delivery> deliveries, Handling handling) {
+        Delivery delivery = deliveries.get(0);
         TransactionStatus status = beginAttempt(delivery.track, handlers.timeout(delivery.type));
         DatabaseTransaction transaction;
         Outcome outcome;
         try {
             transaction = current();
             requireUnheld(delivery);
-            outcome = claim(transaction, delivery, standing);
+            outcome = handling.run(transaction);
             if (outcome == Outcome.APPLIED) {
-                handle(delivery);
                 requireUnmarked(transaction);
                 // Within the commit, Spring could log a failed flush's message, or replace it with the rollback's.
                 transaction.flushChanges();
                 transaction.checkBeforeCommit(() -> {
                     requireUnmarked(transaction);
-                    prove(transaction, delivery);
+                    prove(transaction, deliveries);
                 });
             }
         } catch (Exception | Error e) {
@@ -164,8 +191,7 @@ final class Inbox {
             if (!transaction.isCommitted()) {
                 throw e;
             }
-            log.error("{} is applied, but a callback after its commit failed with {}",
-                    delivery, e.getClass().getName());
+            log.error(CALLBACK_FAILED, delivery, e.getClass().getName());
         }
         return outcome;
     }
@@ -186,9 +212,8 @@ final class Inbox {
         }
     }
 
-    private void handle(Delivery delivery) throws Exception {
-        boolean suspect = delivery.track != null && delivery.track.suspect;
-        if (suspect && delivery.isInherited() && !delivery.named) {
+    void handle(Delivery delivery) throws Exception {
+        if (delivery.isSuspect(1) && !delivery.named) {
             delivery.named = true;
             delivery.withFields(log.atWarn(), properties.group(), null).log("running the handler of {} at {}, whose "
                     + "previous owner did not hand the partition over; if the process dies again, this event may be "
@@ -196,8 +221,8 @@ final class Inbox {
         }
         delivery.handled = true;
         handlers.handle(delivery);
-        if (suspect) {
-            delivery.track.suspect = false;
+        if (delivery.track != null) {
+            delivery.track.handled.incrementAndGet();
         }
     }
 
@@ -223,7 +248,7 @@ final class Inbox {
                 throw delivery.unidentified != null ? delivery.unidentified : new Failure(Kind.NO_ID, "the record has "
                         + "no usable id; set event_id to at most 255 characters, or declare an EventDecoder");
             }
-            InboxTable.Inserted row = table(sql).insert(delivery.id, delivery.isInherited() || delivery.attempts > 1);
+            InboxTable.Inserted row = table(sql).insert(List.of(delivery.id), delivery.isContested());
             if (row == null && isUnfinished(sql, delivery)) {
                 throw partlyApplied(null);
             }
@@ -233,7 +258,7 @@ final class Inbox {
             admit(sql, delivery, standing);
             delivery.inboxRow = row;
             if (sql.database().isMySqlOrMariaDb()) {
-                parked.mark(sql, delivery);
+                parked.mark(sql, List.of(delivery));
             }
             return Outcome.APPLIED;
         } catch (SQLException e) {
@@ -246,9 +271,9 @@ final class Inbox {
     /** A discard's row makes a redelivery of the original a duplicate. */
     private Outcome discard(Sql sql, Delivery delivery) throws SQLException {
         if (delivery.id != null && !delivery.isRelease()) {
-            table(sql).insert(delivery.id, true);
+            table(sql).insert(List.of(delivery.id), true);
             if (sql.database().isMySqlOrMariaDb()) {
-                parked.unmark(sql, delivery);
+                parked.unmark(sql, List.of(delivery));
             }
         }
         return Outcome.DISCARDED;
@@ -278,7 +303,7 @@ final class Inbox {
      * COMMIT reports success even if the handler has caught an error that ended the transaction. On MySQL, another
      * member may have inserted the row since, so it is not enough that one exists.
      */
-    void prove(DatabaseTransaction transaction, Delivery delivery) {
+    void prove(DatabaseTransaction transaction, List<Delivery> deliveries) {
         if (closed) {
             throw new Failure(Kind.UNAVAILABLE, STOPPED);
         }
@@ -286,9 +311,15 @@ final class Inbox {
         try {
             Sql sql = sql(transaction);
             boolean intact = switch (sql.database()) {
-                case POSTGRES -> !table(sql).isAborted(delivery.inboxRow.transaction());
-                case MYSQL, MARIADB -> parked.unmark(sql, delivery);
-                case H2 -> isUnfinished(sql, delivery);
+                case POSTGRES -> {
+                    var postgres = new PostgresTransaction(sql);
+                    if (deliveries.size() > 1) {
+                        postgres.allowCommit();
+                    }
+                    yield postgres.isIntact(deliveries.get(0).inboxRow);
+                }
+                case MYSQL, MARIADB -> parked.unmark(sql, deliveries);
+                case H2 -> isUnfinished(sql, deliveries.get(0));
             };
             if (!intact) {
                 throw new Failure(Kind.RETRIABLE, ABORTED);
@@ -298,7 +329,7 @@ final class Inbox {
             throw "25P02".equals(e.getSQLState()) ? new Failure(Kind.RETRIABLE, ABORTED, e) : Failure.of(e);
         }
         // A COMMIT without an answer may succeed, and the next attempt must then take the row for a duplicate.
-        delivery.inboxRow = null;
+        deliveries.forEach(delivery -> delivery.inboxRow = null);
     }
 
     /**
@@ -335,7 +366,7 @@ final class Inbox {
                 + "before you replay it", cause);
     }
 
-    private boolean isBeforeHorizon(InboxTable table, Instant origin) throws SQLException {
+    boolean isBeforeHorizon(InboxTable table, Instant origin) throws SQLException {
         if (origin.isAfter(Instant.now().minus(TOO_RECENT_TO_BE_PRUNED))) {
             return false;
         }
@@ -343,11 +374,11 @@ final class Inbox {
         return horizon != null && horizon.isAfter(origin.minus(CLOCK_SKEW));
     }
 
-    private InboxTable table(Sql sql) {
+    InboxTable table(Sql sql) {
         return new InboxTable(sql, properties.group());
     }
 
-    private Sql sql(DatabaseTransaction transaction) throws SQLException {
+    Sql sql(DatabaseTransaction transaction) throws SQLException {
         return properties.schema().on(transaction.connection(), transaction.database(), 0);
     }
 

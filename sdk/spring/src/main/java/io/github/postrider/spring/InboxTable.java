@@ -3,43 +3,53 @@ package io.github.postrider.spring;
 import java.sql.SQLException;
 import java.time.Instant;
 import java.time.OffsetDateTime;
+import java.util.List;
+import java.util.stream.Stream;
 
 /** The statements on the inbox's tables. Except on MySQL, an attempt knows its own row by processed_at. */
 record InboxTable(Sql sql, String group) {
-    /** The transaction's id is known only on PostgreSQL. */
-    record Inserted(Instant processedAt, String transaction) {}
+    /** The transaction's id and the flag's earlier value are known only on PostgreSQL. */
+    record Inserted(Instant processedAt, String transaction, String flagBefore) {}
 
-    private static final String INSERT = "INSERT INTO inbox_events (consumer_group, event_id) VALUES (?, ?)";
-    // This is Sql.briefly in one statement. A duplicate leaves the setting to a transaction that runs no handler.
-    private static final String POSTGRES_INSERT = """
-            WITH own AS MATERIALIZED (SELECT current_setting('lock_timeout') AS setting)
-            INSERT INTO inbox_events (consumer_group, event_id)
-            SELECT ?, ? FROM own WHERE set_config('lock_timeout', '1s', true) IS NOT NULL
-            ON CONFLICT (consumer_group, event_id) DO NOTHING
-            RETURNING processed_at, CAST(pg_current_xact_id() AS text),
-                set_config('lock_timeout', (SELECT setting FROM own), true)""";
+    private static final String INTO = "INSERT INTO inbox_events (consumer_group, event_id)";
+    // These are Sql.briefly in one statement. A duplicate leaves the setting to a transaction that runs no handler.
+    private static final String OWN = "WITH own AS MATERIALIZED (SELECT current_setting('lock_timeout') AS setting)";
+    private static final String BRIEFLY = " WHERE set_config('lock_timeout', '1s', true) || setting IS NOT NULL"
+            + " ON CONFLICT (consumer_group, event_id) DO NOTHING RETURNING processed_at";
+    private static final String THEN = ", CAST(pg_current_xact_id() AS text), "
+            + "set_config('lock_timeout', (SELECT setting FROM own), true), " + PostgresTransaction.SET_FLAG;
+    private static final String POSTGRES_ONE = OWN + " " + INTO + " SELECT ?, ? FROM own" + BRIEFLY + THEN;
+    private static final String POSTGRES_MANY = OWN + ", added AS (" + INTO
+            + " SELECT ?, id FROM own, unnest(CAST(? AS text[])) AS id" + BRIEFLY + ") SELECT max(processed_at)" + THEN
+            + " FROM added HAVING count(*) = ?";
     private static final int MYSQL_DUPLICATE_KEY = 1062;
     private static final int H2_DUPLICATE_KEY = 23505;
 
     /**
-     * Returns the new row, or null for a duplicate. After a SELECT, two members could both go on.
+     * Returns one of the new rows, or null if any is a duplicate. After a SELECT, two members could both go on.
      * The wait for another member's row is short. On MySQL that costs two statements, so it is only if one is likely.
      */
-    Inserted insert(String id, boolean contested) throws SQLException {
+    Inserted insert(List<String> ids, boolean contested) throws SQLException {
         if (sql.database() == Database.POSTGRES) {
-            try (var insert = sql.prepare(POSTGRES_INSERT, group, id); var rows = insert.executeQuery()) {
+            String flag = new PostgresTransaction(sql).flag();
+            try (var insert = ids.size() == 1 ? sql.prepare(POSTGRES_ONE, group, ids.get(0))
+                    : sql.prepare(POSTGRES_MANY, group, sql.connection().createArrayOf("text", ids.toArray()),
+                            ids.size());
+                    var rows = insert.executeQuery()) {
                 return !rows.next() ? null
-                        : new Inserted(rows.getObject(1, OffsetDateTime.class).toInstant(), rows.getString(2));
+                        : new Inserted(rows.getObject(1, OffsetDateTime.class).toInstant(), rows.getString(2), flag);
             }
         }
         boolean mysql = sql.database().isMySqlOrMariaDb();
+        String insert = INTO + " VALUES " + Sql.repeat("(?, ?)", ids.size());
+        Object[] values = ids.stream().flatMap(id -> Stream.of(group, id)).toArray();
         try {
             if (sql.database() == Database.MARIADB) {
-                sql.update("SET STATEMENT innodb_lock_wait_timeout = 1 FOR " + INSERT, group, id);
+                sql.update("SET STATEMENT innodb_lock_wait_timeout = 1 FOR " + insert, values);
             } else if (contested) {
-                sql.briefly(it -> it.update(INSERT, group, id));
+                sql.briefly(it -> it.update(insert, values));
             } else {
-                sql.update(INSERT, group, id);
+                sql.update(insert, values);
             }
         } catch (SQLException e) {
             if (e.getErrorCode() == (mysql ? MYSQL_DUPLICATE_KEY : H2_DUPLICATE_KEY)) {
@@ -47,12 +57,7 @@ record InboxTable(Sql sql, String group) {
             }
             throw e;
         }
-        return new Inserted(mysql ? Instant.EPOCH : find(id), null);
-    }
-
-    /** This needs no table, for which a handler's SET LOCAL ROLE could have taken the privilege. */
-    boolean isAborted(String transaction) throws SQLException {
-        return sql.texts("SELECT pg_catalog.pg_xact_status(CAST(? AS xid8))", transaction).contains("aborted");
+        return new Inserted(mysql ? Instant.EPOCH : find(ids.get(0)), null, null);
     }
 
     /** Returns the row's processed_at, or null if there is no row. */
@@ -60,9 +65,10 @@ record InboxTable(Sql sql, String group) {
         return time("SELECT processed_at FROM inbox_events WHERE consumer_group = ? AND event_id = ?", group, id);
     }
 
-    boolean has(String id) throws SQLException {
-        return !sql.texts("SELECT event_id FROM inbox_events WHERE consumer_group = ? AND event_id = ?", group, id)
-                .isEmpty();
+    boolean hasAny(List<String> ids) throws SQLException {
+        String query = "SELECT event_id FROM inbox_events WHERE consumer_group = ? AND event_id IN (%s)";
+        return !sql.texts(query.formatted(Sql.repeat("?", ids.size())),
+                Stream.concat(Stream.of(group), ids.stream()).toArray()).isEmpty();
     }
 
     /** Returns the time up to which rows may have been pruned, or null. */

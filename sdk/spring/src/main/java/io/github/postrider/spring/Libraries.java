@@ -5,7 +5,8 @@ import org.springframework.util.ClassUtils;
 /** Says which optional libraries the service has. A class that uses one must not be loaded without it. */
 final class Libraries {
     static final boolean H2 = has("org.h2.Driver");
-    static final boolean HIBERNATE = has("org.hibernate.Session") && has("org.springframework.orm.jpa.JpaDialect");
+    static final boolean JPA = has("jakarta.persistence.Entity") && has("org.springframework.orm.jpa.JpaDialect");
+    static final boolean HIBERNATE = JPA && has("org.hibernate.Session");
     static final boolean JACKSON_2 = has("com.fasterxml.jackson.databind.ObjectMapper");
     static final boolean JACKSON_3 = has("tools.jackson.databind.json.JsonMapper");
     static final boolean KAFKA = has("org.springframework.kafka.core.ConsumerFactory");

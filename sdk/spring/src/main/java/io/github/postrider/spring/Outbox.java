@@ -1,6 +1,10 @@
 package io.github.postrider.spring;
 
 import java.time.ZoneId;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.LinkedHashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import javax.sql.DataSource;
@@ -74,19 +78,42 @@ public class Outbox {
      * @throws IllegalArgumentException if the event is invalid. Nothing is inserted then.
      */
     public String write(OutboxEvent event) {
+        return insert(List.of(event)).get(0);
+    }
+
+    /**
+     * Writes events in their order, with one flush and few statements, and returns their ids. It throws what
+     * {@link #write(OutboxEvent)} does, and inserts none if one is invalid.
+     */
+    public List<String> writeAll(Collection<OutboxEvent> events) {
+        return insert(List.copyOf(events));
+    }
+
+    private List<String> insert(List<OutboxEvent> events) {
         var transaction = DatabaseTransaction.require(dataSource);
+        var columns = new LinkedHashSet<String>();
+        events.forEach(event -> columns.addAll(event.columns.keySet()));
         // Before the first write, the flush goes first if it can, because MySQL's catalog starts the snapshot.
-        if (!COMMON_COLUMNS.containsAll(event.columns.keySet())) {
-            requireColumns(event, transaction.database());
+        if (!COMMON_COLUMNS.containsAll(columns)) {
+            requireColumns(columns, transaction.database());
         }
         boolean flushed = transaction.flushOutsideCallbacks();
-        var row = new OutboxRow(event, requireColumns(event, transaction.database()), zone, json, tracing);
-        if (flushed) {
-            row.insert(jdbc);
-        } else {
-            transaction.session().insertAfterFlush(() -> row.insert(jdbc));
+        OutboxTable table = requireColumns(columns, transaction.database());
+        var rows = new ArrayList<OutboxRow>();
+        for (OutboxEvent event : events) {
+            try {
+                rows.add(new OutboxRow(event, table, zone, json, tracing));
+            } catch (IllegalArgumentException e) {
+                throw events.size() == 1 ? e
+                        : new IllegalArgumentException("events[" + rows.size() + "]: " + e.getMessage(), e);
+            }
         }
-        return row.id();
+        if (flushed) {
+            OutboxInserts.run(jdbc, table, rows);
+        } else {
+            transaction.session().insertAfterFlush(() -> OutboxInserts.run(jdbc, table, rows));
+        }
+        return rows.stream().map(OutboxRow::id).toList();
     }
 
     /**
@@ -114,12 +141,12 @@ public class Outbox {
     }
 
     /** On PostgreSQL, an INSERT with an unknown column would end the caller's transaction. */
-    private OutboxTable requireColumns(OutboxEvent event, Database database) {
+    private OutboxTable requireColumns(Set<String> columns, Database database) {
         OutboxTable table = table(database);
-        if (table.unknown(event.columns.keySet()).isPresent()) { // A migration may have added it.
+        if (table.unknown(columns).isPresent()) { // A migration may have added it.
             table = OutboxTable.describe(jdbc, database, schema, tableName);
             described = table;
-            table.unknown(event.columns.keySet()).ifPresent(column -> {
+            table.unknown(columns).ifPresent(column -> {
                 throw new IllegalArgumentException(
                         column + " is not a column of " + tableName + " that this user may write; check its spelling");
             });

@@ -1,7 +1,6 @@
 package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
-import static java.util.stream.Collectors.joining;
 
 import java.sql.Types;
 import java.time.Instant;
@@ -11,15 +10,15 @@ import java.time.ZonedDateTime;
 import java.util.Calendar;
 import java.util.Date;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.StringJoiner;
 import java.util.UUID;
-import org.springframework.dao.InvalidDataAccessResourceUsageException;
-import org.springframework.jdbc.BadSqlGrammarException;
-import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.SqlParameterValue;
 import org.springframework.util.Assert;
 
-/** An event's INSERT. All values are checked first, because on PostgreSQL a failed statement ends the transaction. */
+/** An event's row. All values are checked first, because on PostgreSQL a failed statement ends the transaction. */
 final class OutboxRow {
     /** A column's value that the database computes from one parameter. */
     record Computed(String sql, Object parameter) {}
@@ -47,17 +46,32 @@ final class OutboxRow {
         return values.get("event_id").toString();
     }
 
-    void insert(JdbcTemplate jdbc) {
-        String marks = values.values().stream()
-                .map(value -> value instanceof Computed computed ? computed.sql() : "?").collect(joining(", "));
-        String sql = "INSERT INTO %s (%s) VALUES (%s)"
-                .formatted(table.name(), String.join(", ", values.keySet()), marks);
-        String missing = table.types().isEmpty() ? table.whyMissing(jdbc) : null;
-        try {
-            jdbc.update(sql, values.entrySet().stream().map(it -> parameter(it.getKey(), it.getValue())).toArray());
-        } catch (BadSqlGrammarException e) {
-            throw missing == null ? e : new InvalidDataAccessResourceUsageException(missing, e);
+    Set<String> columns() {
+        return values.keySet();
+    }
+
+    /** Returns about as many bytes as its values take. */
+    long size() {
+        long size = 0;
+        for (Object value : values.values()) {
+            size += value instanceof byte[] bytes ? bytes.length : value instanceof String text ? text.length() : 0;
         }
+        return size;
+    }
+
+    /** Returns its part of VALUES for these columns, and adds the parameters of that. */
+    String marks(Set<String> columns, List<Object> parameters) {
+        var marks = new StringJoiner(", ", "(", ")");
+        for (String column : columns) {
+            Object value = values.get(column);
+            if (value == null && !values.containsKey(column)) {
+                marks.add("DEFAULT");
+            } else {
+                marks.add(value instanceof Computed computed ? computed.sql() : "?");
+                parameters.add(parameter(column, value));
+            }
+        }
+        return marks.toString();
     }
 
     private Object convert(Object value) {

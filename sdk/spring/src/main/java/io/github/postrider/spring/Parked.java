@@ -23,7 +23,7 @@ final class Parked {
     private static final String OTHER = "SELECT event_id" + OF_TOPIC + " AND record_key = ? AND event_id <> ?";
     private static final String EARLIER = " AND kafka_partition = ? AND kafka_offset < ?";
     private static final String INSERT = "INSERT INTO inbox_parked "
-            + "(consumer_group, event_id, topic, record_key, kafka_partition, kafka_offset) VALUES (?, ?, ?, ?, ?, ?)";
+            + "(consumer_group, event_id, topic, record_key, kafka_partition, kafka_offset) VALUES ";
 
     /** Whether the event has a row, and whether it is behind another that has. */
     record Standing(boolean parked, boolean behind) {
@@ -55,7 +55,7 @@ final class Parked {
 
     /** It has a transaction of its own, because on MySQL its reads would start the handler's snapshot. */
     Standing lookUp(Delivery delivery) {
-        if (!delivery.replayed && (onFailure == OnFailure.HOLD || !mayHave(delivery))) {
+        if (!delivery.replayed && !mayHave(delivery)) {
             return Standing.FREE;
         }
         return apart.run(sql -> {
@@ -92,7 +92,7 @@ final class Parked {
     }
 
     void park(Delivery it) {
-        apart.run(sql -> sql.briefly(brief -> insert(brief,
+        apart.run(sql -> sql.briefly(brief -> insert(brief, "(?, ?, ?, ?, ?, ?)",
                 group, it.parkedId(), it.originTopic, it.keyText(), it.originPartition(), it.originOffset())));
         Keys keys = topics.get(it.originTopic);
         if (keys != null) {
@@ -116,12 +116,20 @@ final class Parked {
      * On MySQL, a handler's DDL commits its inbox row, and the process can die before it finds out. So a marker stands
      * in this table while the handler runs. It is only ever seen if such a commit has saved it.
      */
-    void mark(Sql sql, Delivery delivery) throws SQLException {
-        insert(sql, "", marker(delivery), "", null, 0, 0);
+    void mark(Sql sql, List<Delivery> deliveries) throws SQLException {
+        insert(sql, Sql.repeat("('', ?, '', NULL, 0, 0)", deliveries.size()), markers(deliveries));
     }
 
-    boolean unmark(Sql sql, Delivery delivery) throws SQLException {
-        return sql.update("DELETE FROM " + OWN, "", marker(delivery)) > 0;
+    boolean unmark(Sql sql, List<Delivery> deliveries) throws SQLException {
+        // A DELETE with a list would scan a table that is this small, and wait for the other workers' markers.
+        String delete = deliveries.size() == 1 ? "DELETE FROM inbox_parked"
+                : "DELETE inbox_parked FROM inbox_parked FORCE INDEX (PRIMARY)";
+        String own = " WHERE consumer_group = '' AND event_id IN (" + Sql.repeat("?", deliveries.size()) + ")";
+        return sql.update(delete + own, markers(deliveries)) == deliveries.size();
+    }
+
+    private Object[] markers(List<Delivery> deliveries) {
+        return deliveries.stream().map(this::marker).toArray();
     }
 
     boolean isUnfinished(Sql sql, Delivery delivery) throws SQLException {
@@ -133,12 +141,16 @@ final class Parked {
         return Delivery.sha256(group + "\0" + delivery.id);
     }
 
-    private static int insert(Sql sql, Object... row) throws SQLException {
+    private static int insert(Sql sql, String rows, Object... values) throws SQLException {
         boolean mysql = sql.database().isMySqlOrMariaDb();
-        return sql.update(INSERT + (mysql ? " ON DUPLICATE KEY UPDATE topic = topic" : " ON CONFLICT DO NOTHING"), row);
+        String onConflict = mysql ? " ON DUPLICATE KEY UPDATE topic = topic" : " ON CONFLICT DO NOTHING";
+        return sql.update(INSERT + rows + onConflict, values);
     }
 
-    private boolean mayHave(Delivery delivery) {
+    boolean mayHave(Delivery delivery) {
+        if (onFailure == OnFailure.HOLD) {
+            return false;
+        }
         Keys keys = keys(delivery.originTopic);
         synchronized (keys) {
             return !(keys.loaded.isEmpty() && keys.added.isEmpty()) && (keys.loaded.size() > MAX_KEYS

@@ -10,6 +10,7 @@ import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
@@ -78,6 +79,34 @@ final class Partition {
         began = now;
         if (delivery.began == null) {
             delivery.began = now;
+        }
+    }
+
+    /** Returns the record that has begun, and those that can follow it in its transaction. */
+    List<Delivery> extend(Delivery first, int limit) {
+        if (limit < 2 || !first.canShare()) {
+            return List.of(first);
+        }
+        if (waiting.containsKey(key(first))) {
+            return waiting.get(key(first)).stream().limit(limit).takeWhile(Delivery::canShare).toList();
+        }
+        var batch = new ArrayList<>(List.of(first));
+        while (batch.size() < limit && !fresh.isEmpty() && fresh.getFirst().canShare()) {
+            Delivery next = takeFresh();
+            Objects.requireNonNullElse(waiting.get(key(next)), batch).add(next);
+        }
+        return batch;
+    }
+
+    /** Undoes extend for the end of a batch. Those of a waiting key have stayed in its queue. */
+    void putBack(List<Delivery> deliveries) {
+        for (int i = deliveries.size() - 1; i >= 0; i--) {
+            Delivery delivery = deliveries.get(i);
+            delivery.began = null;
+            if (!waiting.containsKey(key(delivery))) {
+                fresh.addFirst(delivery);
+                freshBytes += delivery.size;
+            }
         }
     }
 

@@ -132,7 +132,8 @@ public final class PostriderConsumer implements SmartLifecycle {
                 group -> Libraries.MICROMETER ? MicrometerMetrics.of(context, group) : new Metrics());
         return () -> new Poller(settings, kafka, inbox, new Rounds(dataSource, settings), own,
                 new Latest(context.getStartupDate()), concurrency,
-                backlog -> new Worker(settings, backlog, inbox, tracing, own, context));
+                backlog -> new Worker(settings, backlog, inbox, new Batches(settings, inbox, handlers, tracing),
+                        tracing, own, context));
     }
 
     /** It throws for an unsupported database or isolation level. A database that is down is not H2. */

@@ -26,6 +26,7 @@ import org.springframework.util.StringUtils;
  * @param continueOnLoss whether to keep no positions in the database, and go on when Kafka has deleted unread records
  * @param start where the group begins in a topic that it has never read. The default is earliest.
  * @param concurrency how many partitions are handled at once. The default is spring.kafka.listener.concurrency, or 1.
+ * @param batch how many events of a partition may share a transaction. If one fails, the handlers before it run again.
  * @param keyFile the relay's protect.encryption_key_file, with which encrypted fields are decrypted
  * @param consumers further consumer groups, by name
  * @param schema the schema of the outbox and inbox tables, if it is not the connection's default
@@ -43,6 +44,7 @@ record PostriderProperties(
         boolean continueOnLoss,
         Start start,
         Integer concurrency,
+        @DefaultValue("1") int batch,
         String keyFile,
         @DefaultValue Map<String, Further> consumers,
         String schema,
@@ -65,6 +67,7 @@ record PostriderProperties(
             boolean continueOnLoss,
             Start start,
             Integer concurrency,
+            Integer batch,
             String keyFile) {
         /** Spring calls this for a plain value, such as the relay's POSTRIDER_CONSUMERS_GROUPS, which is no group. */
         public static Further valueOf(String ignored) {
@@ -88,14 +91,14 @@ record PostriderProperties(
         var inbox = new InboxSchema(schema);
         var all = new ArrayList<GroupSettings>();
         all.add(new GroupSettings(GroupSettings.TOP_LEVEL, group, topics, createTopics, ignoredTypes, onFailure,
-                retryFor, unknownTypeFor, continueOnLoss, start, concurrency, keyFile, inbox));
+                retryFor, unknownTypeFor, continueOnLoss, start, concurrency, batch, keyFile, inbox));
         consumers.forEach((name, own) -> {
             String prefix = "postrider.consumers." + name + ".";
             Assert.isTrue(!own.topics().isEmpty(), "set " + prefix + "topics");
             all.add(new GroupSettings(prefix, name, own.topics(), or(own.createTopics(), createTopics),
                     own.ignoredTypes(), own.onFailure(), or(own.retryFor(), retryFor),
                     or(own.unknownTypeFor(), unknownTypeFor), own.continueOnLoss(), own.start(),
-                    or(own.concurrency(), concurrency), or(own.keyFile(), keyFile), inbox));
+                    or(own.concurrency(), concurrency), or(own.batch(), batch), or(own.keyFile(), keyFile), inbox));
         });
         return all;
     }

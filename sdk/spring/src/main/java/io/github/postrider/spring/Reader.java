@@ -147,7 +147,7 @@ final class Reader {
             String message = "the payload cannot be decoded";
             if (layout.kind() == Layout.Kind.LIST && tree instanceof Map) {
                 throw Failure.undecodable("the payload is one object, and the handler takes a list; "
-                        + "a handler gets one event at a time, and batches are not supported");
+                        + "a handler gets one event at a time, even with postrider.batch");
             }
             // Jackson's message quotes the value, and a deeper path can have a map's keys.
             String field = json.require().failedField(e);

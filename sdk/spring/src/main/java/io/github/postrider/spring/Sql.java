@@ -4,6 +4,7 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 
 /**
@@ -51,6 +52,10 @@ record Sql(Connection connection, Database database, int timeoutSeconds, String 
         T result = work.run(this); // After a failure, the rollback restores the setting.
         texts("SELECT set_config('lock_timeout', ?, true)", own);
         return result;
+    }
+
+    static String repeat(String part, int times) {
+        return String.join(", ", Collections.nCopies(times, part));
     }
 
     int update(String statement, Object... parameters) throws SQLException {

@@ -66,7 +66,7 @@ final class TableEvents implements TestEvents {
 
     @Override
     public int deliver() {
-        return drain(toAllGroups());
+        return drain(toAllGroups(), 0);
     }
 
     @Override
@@ -74,22 +74,24 @@ final class TableEvents implements TestEvents {
         Handlers handlers = groups.find(group).orElse(groups.topLevel());
         Assert.isTrue(!handlers.types().isEmpty() || groups.inUse().isEmpty() || groups.find(group).isPresent(),
                 () -> "the application has no group " + group);
-        return drain(List.of(new TestDelivery(dataSource, handlers, context, group)));
+        return drain(List.of(new TestDelivery(dataSource, handlers, context, group)), 0);
     }
 
     @Override
     public int deliverUntil(Instant time) {
         List<TestDelivery> deliveries = toAllGroups();
-        int applied = drain(deliveries);
+        int applied = drain(deliveries, 0);
         // The writer rounds a due time up.
         Object limit = database().inUtc(time.plusNanos(999).truncatedTo(ChronoUnit.MICROS));
         String due = "next_retry_at <= " + (database() == Database.POSTGRES ? "CAST(? AS timestamptz)" : "?");
         for (Row listed : rows(due, "next_retry_at, id", limit)) {
+            long newest = jdbc.queryForObject(
+                    "SELECT COALESCE(MAX(id), 0) FROM " + prefix() + "outbox_events", Long.class);
             // An earlier handler may have canceled or moved it.
             int more = apply(deliveries, due + " AND event_id = ?", limit, listed.event().id());
-            applied += more == 0 ? 0 : more + drain(deliveries);
+            applied += more == 0 ? 0 : more + drain(deliveries, newest);
         }
-        return applied;
+        return applied + drain(deliveries, 0); // A handler may have made an older event due.
     }
 
     private List<TestDelivery> toAllGroups() {
@@ -97,7 +99,7 @@ final class TableEvents implements TestEvents {
                 dataSource, handlers, context, Objects.requireNonNullElse(handlers.settings.group(), "test"))).toList();
     }
 
-    private int drain(List<TestDelivery> deliveries) {
+    private int drain(List<TestDelivery> deliveries, long after) {
         String now = switch (database()) {
             case POSTGRES -> "clock_timestamp()";
             case MYSQL, MARIADB -> "UTC_TIMESTAMP(6)";
@@ -106,7 +108,8 @@ final class TableEvents implements TestEvents {
         };
         int applied = 0;
         for (int round = 0; round < MAX_ROUNDS; round++) {
-            int more = apply(deliveries, "(status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at <= " + now + ")");
+            int more = apply(deliveries,
+                    "id > ? AND (status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at <= " + now + ")", after);
             if (more == 0) {
                 return applied;
             }

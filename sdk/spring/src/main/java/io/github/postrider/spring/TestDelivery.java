@@ -26,7 +26,7 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
         var delivery = new Delivery(recordOf(row), null);
         // A consumer that holds looks for no parked keys, of which a test has none.
         var properties = new GroupSettings(handlers.settings.prefix(), group, Set.of("test"), false, Set.of(),
-                OnFailure.HOLD, Duration.ZERO, Duration.ZERO, false, null, null, null, handlers.settings.schema());
+                OnFailure.HOLD, Duration.ZERO, Duration.ZERO, false, null, null, 1, null, handlers.settings.schema());
         var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers, List.of());
         try {
             return context.getBean(Tracing.class).continuing(delivery, group, () ->
@@ -58,11 +58,12 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
                 if (!wasMarked) {
                     Inbox.requireUnmarked(transaction);
                 }
-                inbox.prove(transaction, delivery);
+                inbox.prove(transaction, List.of(delivery));
                 if (settings != null) { // A handler's SET LOCAL would last until the end of the test.
                     sql.texts("SELECT set_config('search_path', ?, true), set_config('role', ?, true)",
                             settings.toArray());
                 }
+                transaction.connection().releaseSavepoint(savepoint); // PostgreSQL holds a lock for each open one.
                 return true;
             } catch (Exception | Error e) {
                 transaction.connection().rollback(savepoint);

@@ -11,6 +11,7 @@ import io.github.postrider.spring.PostriderConsumer.Deleted;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicLong;
 import org.apache.kafka.common.TopicPartition;
 
 /**
@@ -43,8 +44,10 @@ final class Track {
     Deleted gap;
     /** The row's value when it was last read. It stays NONE if no positions are kept. */
     volatile long row = NONE;
-    /** Whether the previous owner may have died in a handler, and none has returned here since. */
+    /** Whether the previous owner may have died in a handler. */
     volatile boolean suspect;
+    /** How many handlers have returned since this start. */
+    final AtomicLong handled = new AtomicLong();
     final boolean isFirst;
     private volatile long confirmed;
     private volatile String hold;

@@ -4,6 +4,7 @@ import io.github.postrider.spring.Delivery.Step;
 import io.github.postrider.spring.Failure.Kind;
 import io.github.postrider.spring.Inbox.Outcome;
 import io.github.postrider.spring.PostriderProperties.OnFailure;
+import java.util.List;
 import java.util.Objects;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -12,23 +13,54 @@ import org.slf4j.spi.LoggingEventBuilder;
 import org.springframework.context.ApplicationEventPublisher;
 
 /** Takes records from the backlog, runs one step of each, and reports its outcome. Several threads run one instance. */
-record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Tracing tracing, Metrics metrics,
-        ApplicationEventPublisher events) implements Runnable {
+record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Batches batches, Tracing tracing,
+        Metrics metrics, ApplicationEventPublisher events) implements Runnable {
     private static final Logger log = LoggerFactory.getLogger(Worker.class);
     private static final Failure OWN_FAULT = new Failure(Kind.UNAVAILABLE, "its failure could not be handled");
 
     @Override
     public void run() {
         for (Delivery delivery = take(); delivery != null; delivery = take()) {
-            Failure failure = OWN_FAULT;
-            try {
-                failure = step(delivery);
-            } catch (RuntimeException | Error e) {
-                // The thread must survive even a lack of memory, or its share of the work would silently stop.
-                log.error("{} waits, because {}: {}", delivery, OWN_FAULT.getMessage(), e.getClass().getName());
-            } finally {
-                backlog.end(delivery, failure);
+            work(delivery);
+        }
+    }
+
+    void work(Delivery first) {
+        List<Delivery> batch = backlog.extend(first, properties.batch());
+        if (batch.size() > 1) {
+            runBatch(batch);
+        } else {
+            runAlone(first);
+        }
+    }
+
+    private void runAlone(Delivery delivery) {
+        Failure failure = OWN_FAULT;
+        try {
+            failure = step(delivery);
+        } catch (RuntimeException | Error e) {
+            // The thread must survive even a lack of memory, or its share of the work would silently stop.
+            log.error("{} waits, because {}: {}", delivery, OWN_FAULT.getMessage(), e.getClass().getName());
+        } finally {
+            backlog.end(delivery, failure);
+        }
+    }
+
+    private void runBatch(List<Delivery> batch) {
+        long began = System.nanoTime();
+        int finished = -1;
+        try {
+            List<Outcome> outcomes = batches.apply(batch, backlog::reach);
+            finished = outcomes.size();
+            long took = System.nanoTime() - began;
+            for (int i = 0; i < finished; i++) {
+                report(batch.get(i), outcomes.get(i), took / finished);
             }
+        } catch (RuntimeException | Error e) {
+            log.info("the batch at {} is split: {}", batch.get(0).position(),
+                    e instanceof Failure failure ? failure.redacted(false) : e.getClass().getName());
+        } finally {
+            backlog.endBatch(batch, finished);
         }
     }
 
@@ -57,10 +89,7 @@ record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Tracing tr
             boolean traced = delivery.id != null && !delivery.isDiscard() && !inbox.isIgnored(delivery);
             Outcome outcome = traced ? tracing.continuing(delivery, properties.group(), () -> inbox.apply(delivery))
                     : inbox.apply(delivery);
-            boolean isNew = outcome == Outcome.APPLIED || outcome == Outcome.IGNORED;
-            metrics.attempted(delivery, isNew ? "ok" : "duplicate", System.nanoTime() - began);
-            about(delivery, outcome == Outcome.IGNORED ? Level.DEBUG : Level.INFO, null)
-                    .log("{} {}", outcome.text, delivery);
+            report(delivery, outcome, System.nanoTime() - began);
             return null;
         } catch (Failure failure) {
             if (failure.kind != Kind.BEHIND) {
@@ -70,6 +99,15 @@ record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Tracing tr
                 metrics.attempted(delivery, "retry", System.nanoTime() - began);
             }
             return failure;
+        }
+    }
+
+    private void report(Delivery delivery, Outcome outcome, long took) {
+        boolean isNew = outcome == Outcome.APPLIED || outcome == Outcome.IGNORED;
+        metrics.attempted(delivery, isNew ? "ok" : "duplicate", took);
+        Level level = outcome == Outcome.IGNORED ? Level.DEBUG : Level.INFO;
+        if (log.isEnabledForLevel(level)) {
+            about(delivery, level, null).log("{} {}", outcome.text, delivery);
         }
     }
 

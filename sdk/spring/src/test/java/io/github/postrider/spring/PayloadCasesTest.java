@@ -184,7 +184,7 @@ class PayloadCasesTest {
         assertThat(reason("payment", of("{'kind':'cash'}"))).contains("cannot be decoded");
         assertThat(reason("flagged", of("{'sku':'s','isActive':true}"))).contains("spells it isActive");
         assertThat(reason("flat", of("{'address':{'$encrypted':'x'}}"))).contains("is encrypted");
-        assertThat(reason("orders", of("{'sku':'TEA'}"))).contains("batches are not supported");
+        assertThat(reason("orders", of("{'sku':'TEA'}"))).contains("one event at a time");
         assertThat(reason("bytes", of(null))).contains("tombstone");
         assertThat(reason("map", of(null))).contains("tombstone");
     }

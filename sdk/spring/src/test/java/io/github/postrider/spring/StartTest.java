@@ -136,7 +136,7 @@ class StartTest {
         return Stream.of(
                 Arguments.of(TwoParameters.class, "", "take only the payload"),
                 Arguments.of(TakesText.class, "", "take a record"),
-                Arguments.of(TakesRecords.class, "", "batches are not supported"),
+                Arguments.of(TakesRecords.class, "", "one event at a time"),
                 Arguments.of(Script.class, "postrider.ignored-types=Order*", "takes no patterns"),
                 Arguments.of(Script.class, "postrider.key-file=missing.json", "cannot read postrider.key-file"),
                 Arguments.of(Asynchronous.class, "", "is @Async"),

@@ -1,0 +1,110 @@
+package io.github.postrider.spring;
+
+import io.github.postrider.spring.Failure.Kind;
+import io.github.postrider.spring.Inbox.Outcome;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Objects;
+import java.util.function.Consumer;
+
+/** Applies several events of a partition in one transaction. Whatever is unusual is left to an attempt of its own. */
+record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing tracing) {
+    // A batch that has run for this long starts no further handler, because a rebalance or a shutdown would wait.
+    private static final Duration TIME_LIMIT = Duration.ofSeconds(2);
+    private static final String DUPLICATE = "one of its events may be a duplicate";
+
+    /** Returns the outcomes of the first records, which are finished. It calls reach before each handler. */
+    List<Outcome> apply(List<Delivery> batch, Consumer<Delivery> reach) {
+        return inbox.attempt(batch.get(0), () -> {
+            var outcomes = new ArrayList<Outcome>();
+            var handled = new ArrayList<Delivery>();
+            for (Delivery delivery : batch) {
+                inbox.identify(delivery);
+                if (inbox.isIgnored(delivery)) {
+                    outcomes.add(Outcome.IGNORED);
+                } else if (!isUsual(delivery)) {
+                    delivery.alone = true;
+                    break;
+                } else if (handled.isEmpty() || hasSameTimeout(delivery, handled.get(0))) {
+                    outcomes.add(Outcome.APPLIED);
+                    handled.add(delivery);
+                } else {
+                    break;
+                }
+            }
+            // A CloudEvent that was stored without its source is a duplicate too.
+            List<String> bare = handled.stream().map(it -> it.bareId).filter(Objects::nonNull).toList();
+            if (!bare.isEmpty() && inbox.apart(sql -> inbox.table(sql).hasAny(bare))) {
+                throw new Failure(Kind.RETRIABLE, DUPLICATE);
+            }
+            if (!handled.isEmpty()) {
+                inbox.inTransaction(handled, transaction -> handle(transaction, handled, batch.get(0), reach));
+            }
+            return outcomes;
+        });
+    }
+
+    /** Any event of the last owner's last batch may have killed it, which only single attempts can show. */
+    private boolean isUsual(Delivery delivery) {
+        return delivery.id != null && handlers.types().contains(delivery.type)
+                && !delivery.isSuspect(properties.batch()) && !inbox.parked.mayHave(delivery);
+    }
+
+    private boolean hasSameTimeout(Delivery one, Delivery other) {
+        return handlers.timeout(one.type) == handlers.timeout(other.type);
+    }
+
+    private Outcome handle(DatabaseTransaction transaction, List<Delivery> batch, Delivery first,
+            Consumer<Delivery> reach) throws SQLException {
+        long began = System.nanoTime();
+        Sql sql = inbox.sql(transaction);
+        InboxTable.Inserted row = claim(sql, batch);
+        var callbacks = new BatchCallbacks(transaction);
+        first.handled = true;
+        for (Delivery delivery : batch) {
+            if (System.nanoTime() - began > TIME_LIMIT.toNanos()) {
+                throw new Failure(Kind.RETRIABLE, "it has taken more than " + TIME_LIMIT.toSeconds() + " s");
+            }
+            reach.accept(delivery);
+            tracing.continuing(delivery, properties.group(), () -> {
+                try {
+                    inbox.handle(delivery);
+                    callbacks.endEvent(delivery);
+                    return null;
+                } catch (Exception e) {
+                    throw Failure.of(e);
+                }
+            });
+            Thread.interrupted(); // It was meant for this handler.
+            if (sql.database() == Database.POSTGRES && new PostgresTransaction(sql).hasEnded(row)) {
+                throw new Failure(Kind.RETRIABLE, Inbox.ABORTED);
+            }
+        }
+        return Outcome.APPLIED;
+    }
+
+    /** If a handler committed the rows, the events that follow it would count as applied. */
+    private InboxTable.Inserted claim(Sql sql, List<Delivery> batch) {
+        try {
+            InboxTable table = inbox.table(sql);
+            InboxTable.Inserted row = table.insert(batch.stream().map(it -> it.id).toList(), true);
+            Instant oldest = batch.stream().map(Delivery::originTime).min(Comparator.naturalOrder()).orElseThrow();
+            if (row == null || inbox.isBeforeHorizon(table, oldest)) {
+                throw new Failure(Kind.RETRIABLE, DUPLICATE);
+            }
+            if (sql.database().isMySqlOrMariaDb()) {
+                inbox.parked.mark(sql, batch);
+            } else if (sql.database() == Database.POSTGRES && batch.size() > 1) {
+                new PostgresTransaction(sql).forbidCommit();
+            }
+            batch.forEach(delivery -> delivery.inboxRow = row);
+            return row;
+        } catch (SQLException e) {
+            throw Failure.unusable(e);
+        }
+    }
+}

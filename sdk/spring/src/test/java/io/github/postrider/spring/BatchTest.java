@@ -1,0 +1,239 @@
+package io.github.postrider.spring;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.catchThrowable;
+
+import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.Service.Stack;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import shop.Account;
+import shop.Accounts;
+import shop.Listeners.BeforeCommit;
+
+/** Runs a worker on a backlog in which time stands still. An event's key is its id without the last character. */
+class BatchTest {
+    private static final String STACKS = "stacks";
+
+    private final List<String> calls = new ArrayList<>();
+    private final Map<String, Delivery> deliveries = new HashMap<>();
+    private Service service;
+    private Backlog backlog;
+    private Worker worker;
+    private long offset;
+    private long now;
+
+    static Stream<Stack> stacks() {
+        return Service.stacks().filter(stack -> stack.autoCommit() && stack.database() != Database.H2);
+    }
+
+    static Stream<Stack> jpaStacks() {
+        return stacks().filter(Stack::jpa);
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void eventsShareATransactionInTheirOrder(Stack stack) {
+        use(stack, id -> assertThat(effects()).isEmpty());
+        add("Scripted", "a1", "b1");
+        add("Ignored", "c1");
+        apply("a2");
+        assertThat(calls).containsExactly("a1", "b1", "a2").containsExactlyInAnyOrderElementsOf(effects());
+        assertThat(service.committed("SELECT event_id FROM inbox_events")).hasSize(3);
+        assertThat(service.committed("SELECT event_id FROM inbox_parked")).isEmpty();
+        assertThat(backlog.snapshots()).isEmpty();
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void failureHoldsOnlyItsKeyUsesNoAttemptAndRepeatsAHandlerOnce(Stack stack) {
+        use(stack, only("b1", BatchTest::fail));
+        apply("a1", "b1", "a2", "b2", "c1");
+        assertThat(calls).containsExactly("a1", "b1", "a1", "b1", "a2", "c1");
+        assertThat(effects()).containsExactly("a1", "a2", "c1");
+        assertThat(deliveries.get("b1").attempts).isOne();
+        assertThat(backlog.oldest(deliveries.get("b1").partition)).isSameAs(deliveries.get("b1"));
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void duplicatesParkedKeysAndUnknownTypesReachNoHandler(Stack stack) {
+        use(stack, id -> {});
+        apply("a1");
+        apply("b1", "a1", "b2");
+        apply("c1", "c1");
+        worker.inbox().parked.park(delivery("Scripted", "p1"));
+        add("Scripted", "d1", "p2", "d2");
+        add("Unknown", "u1");
+        apply("d3");
+        assertThat(calls).containsExactly("a1", "b1", "b2", "c1", "d1", "d2", "d3").isEqualTo(effects());
+        assertThat(deliveries.get("p2").failure.kind).isEqualTo(Failure.Kind.BEHIND);
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void handlersRollbackCostsTheOthersNothing(Stack stack) {
+        use(stack, only("b1", () -> {
+            service.jdbc().execute("ROLLBACK");
+            service.jdbc().execute("SELECT 1");
+        }));
+        apply("a1", "b1", "c1");
+        assertThat(effects()).containsExactly("a1", "c1");
+        assertThat(deliveries.get("b1").failure).isNotNull();
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void swallowedErrorOfTheLastHandlerIsNoticed(Stack stack) {
+        use(stack, only("b1", () -> catchThrowable(() -> service.jdbc().execute("SELECT * FROM no_such_table"))));
+        apply("a1", "b1");
+        assertThat(effects()).isEqualTo(stack.database() == Database.POSTGRES ? List.of("a1") : List.of("a1", "b1"));
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void handlersCommitNeverMakesALaterEventADuplicate(Stack stack) {
+        use(stack, only("a1", () -> service.jdbc().execute("COMMIT")).andThen(only("b1", BatchTest::fail)));
+        apply("a1", "b1", "c1");
+        if (stack.database() == Database.POSTGRES) {
+            assertThat(effects()).containsExactly("a1", "c1");
+        } else { // Nothing can refuse the commit there, so all become dead letters.
+            assertThat(List.of("a1", "b1", "c1"))
+                    .allMatch(id -> deliveries.get(id).failure.reason().contains("partly applied"));
+        }
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void eachEventHasItsOwnCallbacksAndResources(Stack stack) {
+        var told = new ArrayList<String>();
+        use(stack, id -> {
+            service.context().publishEvent(new BeforeCommit(() -> service.outbox().write("A", "1", id, Map.of())));
+            TransactionSynchronizationManager.bindResource(this, id);
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCommit() {
+                    told.add(TransactionSynchronizationManager.getResource(BatchTest.this) + ":" + effects().size());
+                    fail();
+                }
+
+                @Override
+                public void afterCompletion(int status) {
+                    Object own = TransactionSynchronizationManager.unbindResource(BatchTest.this);
+                    told.add(own + (status == STATUS_COMMITTED ? " done" : " undone"));
+                }
+            });
+            only("d1", BatchTest::fail).accept(id);
+        });
+        apply("a1", "b1");
+        assertThat(told).containsExactly("a1:2", "b1:2", "a1 done", "b1 done");
+        told.clear();
+        apply("c1", "d1");
+        assertThat(told).containsExactly("c1 undone", "d1 undone", "c1:3", "c1 done", "d1 undone");
+        assertThat(service.eventTypes()).containsExactly("a1", "b1", "c1");
+        assertThat(TransactionSynchronizationManager.getResourceMap()).isEmpty();
+    }
+
+    @ParameterizedTest
+    @MethodSource("jpaStacks")
+    void entitiesAreSavedAfterTheirCallbacksAndReadAgain(Stack stack) {
+        use(stack, id -> {
+            Accounts accounts = service.bean(Accounts.class);
+            if (id.equals("a2")) {
+                service.jdbc().update("UPDATE accounts SET points = points + 10");
+                return;
+            }
+            Account account = accounts.findById("a").orElseGet(() -> accounts.save(new Account("a")));
+            service.context().publishEvent(new BeforeCommit(() -> account.points++));
+        });
+        apply("a1", "a2", "a3");
+        assertThat(calls).hasSize(3);
+        assertThat(service.committed("SELECT points FROM accounts")).containsExactly("12");
+    }
+
+    @Test
+    void sizeFollowsTheHandlersPace() {
+        var settings = Service.properties(OnFailure.HOLD);
+        backlog = new Backlog(new Policy(settings, () -> now), 1, () -> {}, () -> now);
+        Stream.iterate(0, n -> n + 1).limit(200).forEach(n -> add("Scripted", "a" + n));
+        var sizes = new ArrayList<Integer>();
+        for (long millis : new long[] {1, 50, 50, 1000, 1000}) {
+            List<Delivery> batch = backlog.extend(backlog.begin(), 100);
+            sizes.add(batch.size());
+            now += Duration.ofMillis(millis * batch.size()).toNanos();
+            backlog.endBatch(batch, batch.size());
+        }
+        assertThat(sizes).containsExactly(1, 100, 10, 10, 1);
+    }
+
+    private static Consumer<String> only(String name, Runnable action) {
+        return id -> {
+            if (id.equals(name)) {
+                action.run();
+            }
+        };
+    }
+
+    private static void fail() {
+        throw new PermanentException("no");
+    }
+
+    /** The handler adds an effect, and then runs the action. */
+    private void use(Stack stack, Consumer<String> action) {
+        service = Service.shared(stack);
+        service.bean(Service.Script.class).action = event -> {
+            calls.add(event.id());
+            service.jdbc().update("INSERT INTO effects (name) VALUES (?)", event.id());
+            action.accept(event.id());
+        };
+        var settings = new GroupSettings("", "group", Set.of("events"), false, Set.of("Ignored"), OnFailure.DEAD_LETTER,
+                Duration.ofMinutes(1), Duration.ofMinutes(1), false, null, null, 100, null, new InboxSchema(null));
+        DataSource dataSource = service.bean(DataSource.class);
+        Handlers handlers = service.bean(Groups.class).topLevel();
+        Tracing tracing = service.bean(Tracing.class);
+        var inbox = new Inbox(settings, dataSource, TransactionManagers.of(dataSource, service.context()), handlers,
+                List.of(service.outbox()));
+        backlog = new Backlog(new Policy(settings, () -> 0), 1, () -> {}, () -> 0);
+        worker = new Worker(settings, backlog, inbox, new Batches(settings, inbox, handlers, tracing), tracing,
+                new Metrics(), service.context());
+        add("Ignored", "first"); // A partition's first step shows its pace.
+        apply();
+    }
+
+    private Delivery delivery(String type, String id) {
+        byte[] key = id.substring(0, id.length() - 1).getBytes(UTF_8);
+        var record = new ConsumerRecord<>("events", 0, offset++, key, "{}".getBytes(UTF_8));
+        record.headers().add("event_id", id.getBytes(UTF_8)).add("event_type", type.getBytes(UTF_8));
+        deliveries.put(id, new Delivery(record, "group.replay"));
+        return deliveries.get(id);
+    }
+
+    private void add(String type, String... ids) {
+        backlog.add(Stream.of(ids).map(id -> delivery(type, id)).toList());
+    }
+
+    private void apply(String... ids) {
+        add("Scripted", ids);
+        for (Delivery next = backlog.begin(); next != null; next = backlog.begin()) {
+            worker.work(next);
+        }
+    }
+
+    private List<String> effects() {
+        return service.committed("SELECT name FROM effects ORDER BY name");
+    }
+}
