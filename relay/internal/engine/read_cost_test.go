@@ -25,6 +25,7 @@ type commits struct {
 	tailing bool            // The log announces each commit.
 	lag     time.Duration   // A commit becomes visible so long after that.
 	spacing time.Duration
+	read    time.Duration // A read takes so long.
 }
 
 // randomGaps returns those of independent arrivals at a mean rate.
@@ -45,6 +46,7 @@ func (c commits) relay(t *testing.T) (readsEach float64, waits []time.Duration) 
 		store := db.Open(relaytest.FakeStoreOptions{Fault: func(call relaytest.FakeCall) relaytest.FakeFault {
 			if call.Op == "Fetch" {
 				reads.Add(1)
+				time.Sleep(c.read)
 			}
 			return relaytest.FakeFault{}
 		}})
@@ -97,8 +99,9 @@ func TestReads_AreFewAtEverydayRates(t *testing.T) {
 		"tailing at an even 5 a second": {commits{gaps: slices.Repeat([]time.Duration{200 * ms}, 50), tailing: true}, 1.1, 0},
 		"tailing at 5 a second":         {commits{gaps: randomGaps(5), tailing: true}, 2, 0},
 		"tailing at 50 a second":        {commits{gaps: randomGaps(50), tailing: true}, 2, 0},
-		"polling at 10 a second":        {commits{gaps: randomGaps(10)}, 4.5, 15 * ms},
-		"polling at 50 a second":        {commits{gaps: randomGaps(50)}, 2.5, 7 * ms},
+		"polling at 10 a second":        {commits{gaps: randomGaps(10)}, 18, 3 * ms},
+		"polling at 50 a second":        {commits{gaps: randomGaps(50)}, 4.5, 3 * ms},
+		"polling a distant database":    {commits{gaps: randomGaps(10), read: 2 * ms}, 4.5, 25 * ms},
 		"polling at 500 a second":       {commits{gaps: randomGaps(500)}, 1, 2 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -18,10 +18,13 @@ const (
 // With Options.AdaptivePolling an event is likely to follow another, so the idle pause is a fraction of the time since
 // the last one. It is also a multiple of the time that an empty read takes, which bounds the load on any database.
 const (
-	minAdaptive = 30 * time.Millisecond
+	minAdaptive = 5 * time.Millisecond
 	idleShare   = 25
 	readShare   = 20
 )
+
+// maxExpectingPause bounds the first pause while events are expected that nothing will announce.
+const maxExpectingPause = 30 * time.Millisecond
 
 // A commit that is found more than promptPauses after its announcement has probably waited for a standby. For lagMemory after
 // that, every announcement is followed up, whatever it finds.
@@ -99,13 +102,13 @@ func (p *poller) measure(began time.Time, evs []*tracked) {
 	case slices.ContainsFunc(evs, cameDue): // No commit explains these, and others may come due just after them.
 		p.firstPause, p.cameDueAt = minPause, began
 	case p.override.Load() <= 0: // Nothing announces commits, so the table is read about twice as often as events arrive.
-		p.firstPause = min(gap/time.Duration(2*len(evs)), minAdaptive)
+		p.firstPause = min(gap/time.Duration(2*len(evs)), maxExpectingPause)
 	case asAnnounced:
 		// The one commit that was announced has been found. If commits become visible more slowly than they arrive, it was
 		// really the one before, so the table is read again once the next announcement is overdue.
 		p.firstPause, p.pauses = 2*min(gap, maxFirstPause/2), equalPauses-1
 		if began.Sub(p.cameDueAt) < dueMemory {
-			p.firstPause = min(p.firstPause, minAdaptive)
+			p.firstPause = min(p.firstPause, maxExpectingPause)
 		}
 	default: // There were several commits, or they are slow to become visible, so the last may still be missing.
 		p.firstPause = minPause

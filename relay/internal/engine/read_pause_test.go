@@ -17,7 +17,8 @@ func TestPoller_IdlePauseFollowsTrafficAndCost(t *testing.T) {
 		adaptive                   bool
 		idle, read, override, want time.Duration
 	}{
-		"just after an event": {true, 100 * ms, ms, 0, 30 * ms},
+		"just after an event": {true, 100 * ms, ms / 10, 0, 5 * ms},
+		"ordinary reads":      {true, 100 * ms, ms, 0, 20 * ms},
 		"a little later":      {true, 2 * time.Second, ms, 0, 80 * ms},
 		"long idle":           {true, time.Hour, ms, 0, 500 * ms},
 		"costly reads":        {true, 100 * ms, 10 * ms, 0, 200 * ms},

@@ -31,7 +31,24 @@ func (s *tableDriver) windowStart(ctx context.Context, sure *bool) int64 {
 // lowEnd is the id at which the backlog starts, apart from what the own table's retry index holds.
 // sure is false if there may be pending rows below it.
 func (s *tableDriver) lowEnd(ctx context.Context) (low int64, sure bool) {
-	l, hint := s.layout, s.lowHint(ctx)
+	hint, now := s.lowHint(ctx), s.version(ctx)
+	if last := s.searched.Load(); last != nil && last.hint == hint && last.version.holds(now) {
+		return last.low, true
+	}
+	if low, sure = s.searchLowEnd(ctx, hint); sure {
+		s.searched.Store(&searchedFrom{hint, low, now})
+	}
+	return low, sure
+}
+
+// searchedFrom is the last search for the low end, which an idle relay need not repeat for every count.
+type searchedFrom struct {
+	hint, low int64
+	version   version
+}
+
+func (s *tableDriver) searchLowEnd(ctx context.Context, hint int64) (low int64, sure bool) {
+	l := s.layout
 	low, sure, err := s.lowestPending(ctx, hint)
 	if err != nil {
 		return hint, false

@@ -36,9 +36,10 @@ type tableDriver struct {
 	lockless bool     // the sessions are shared, so they can hold no lock
 	warnings []string // about the server
 
-	moves   primary.Moves // for a mapped table; the scanner of a plain one has its anchor
-	unsure  unsure
-	counted atomic.Pointer[countedFrom]
+	moves    primary.Moves // for a mapped table; the scanner of a plain one has its anchor
+	unsure   unsure
+	counted  atomic.Pointer[countedFrom]
+	searched atomic.Pointer[searchedFrom]
 
 	started   sync.Mutex
 	beginning bool // the cursor is placed

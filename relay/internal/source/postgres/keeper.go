@@ -44,6 +44,8 @@ type keeper struct {
 	long       int           // see longRun
 	at         int64         // the sweep has come down to here; 0: at the top
 	resting    time.Time
+	swept      version // the table at the start of the last sweep, unless that found a row or failed
+	sweptLanes []bool
 	seen       atomic.Int64 // the sequence's last value
 	ahead      bool         // the cursor was beyond it
 
@@ -305,7 +307,7 @@ func (l *layout) overdue() string {
 
 // candidates reads one portion: by the index of the status where there is one, else by primary key, from the
 // cursor down, since what was missed lately is likeliest.
-func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) ([]pgscan.Row, error) {
+func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) (unknown []pgscan.Row, err error) {
 	l := k.store.layout
 	id := l.col(l.cols.ID, "int8")
 	in := func(args ...any) (string, []any) {
@@ -325,11 +327,22 @@ func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) ([]
 		if time.Since(k.resting) < k.pause {
 			return nil, nil
 		}
-		k.at = cursor
+		// Only in the own table can no row become overdue without a write.
+		now := k.store.version(ctx)
+		if l.own && k.swept.holds(now) && slices.Equal(k.sweptLanes, lanes) {
+			k.resting = time.Now()
+			return nil, nil
+		}
+		k.at, k.swept, k.sweptLanes = cursor, now, slices.Clone(lanes)
 	}
+	defer func() {
+		if len(unknown) > 0 || err != nil {
+			k.swept = version{}
+		}
+	}()
 	var low *int64
 	var n int
-	err := k.store.query(ctx, fmt.Sprintf("SELECT min(x.id), count(*) FROM (SELECT %s::int8 AS id FROM %s t WHERE %s <= $1::int8 ORDER BY %s DESC LIMIT %d) x",
+	err = k.store.query(ctx, fmt.Sprintf("SELECT min(x.id), count(*) FROM (SELECT %s::int8 AS id FROM %s t WHERE %s <= $1::int8 ORDER BY %s DESC LIMIT %d) x",
 		id, l.table, id, id, sweepRows), []any{k.at}, &low, &n)
 	if err != nil || low == nil {
 		k.at, k.resting = 0, time.Now()
