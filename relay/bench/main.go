@@ -49,6 +49,7 @@ type settings struct {
 	only     string
 	delivery string
 	profile  string
+	consumer string        // sizing: a shell command
 	env      []string      // further settings of a tailing contender
 	away     time.Duration // to the database and back
 
@@ -86,6 +87,7 @@ func main() {
 	flag.StringVar(&s.delivery, "delivery", "", "scheduled, lanes, flat, uuid, protect, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
 	flag.DurationVar(&s.away, "away", 0, "put a network with this round trip before the database, as between two machines: 500us")
 	flag.StringVar(&s.shapes, "shapes", "", "tail-drain: backlogs to compare with the first, comma-separated: 8 (partitions), 240 (20 topics of 12), one-key, 8kB; empty: one topic of 12 partitions")
+	flag.StringVar(&s.consumer, "consumer", "", "sizing: a shell command that runs the consumer of the Python or Spring example; empty: a Go consumer")
 	flag.StringVar(&s.profile, "cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.IntVar(&s.seconds, "seconds", 20, "scheduled, tail-latency, soak, sizing, inbox-memory: how long")
 	flag.Usage = func() {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +44,7 @@ func sizing(ctx context.Context, s settings) error {
 		}
 		defer consumerDB.close()
 		chain := &chain{tailBed: b, consumerDB: consumerDB, committed: make([]atomic.Int64, s.rate*s.seconds)}
-		fmt.Printf("%s, consumer with Batch %d and MaxConcurrency %d\n", name, s.batch, s.handlers)
+		fmt.Printf("%s, %s\n", name, cmp.Or(s.consumer, fmt.Sprintf("consumer with Batch %d and MaxConcurrency %d", s.batch, s.handlers)))
 		return chain.run(ctx, pid)
 	})
 }
@@ -58,8 +59,13 @@ func (s *chain) run(ctx context.Context, relayPID int) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	g, running := errgroup.WithContext(running)
-	g.Go(func() error { return ignoreCancel(s.consume(running)) })
+	consume, applied := s.consume, "SELECT sum(balance) FROM points"
+	if s.s.consumer != "" {
+		consume, applied = s.runExample, exampleApplied
+	}
+	g.Go(func() error { return ignoreCancel(consume(running)) })
 	g.Go(func() error { return ignoreCancel(s.pruneInbox(running)) })
+	s.awaitExample(running)
 	g.Go(func() error { return s.placeOrders(running) })
 	g.Go(func() error {
 		err := s.report(running, relayPID)
@@ -73,7 +79,7 @@ func (s *chain) run(ctx context.Context, relayPID int) error {
 	}
 	var orders, points, rows int
 	err := errors.Join(s.db.QueryRowContext(ctx, "SELECT (SELECT count(*) FROM orders), count(*) FROM outbox_events").Scan(&orders, &rows),
-		s.consumerDB.db.QueryRowContext(ctx, "SELECT sum(balance) FROM points").Scan(&points))
+		s.consumerDB.db.QueryRowContext(ctx, applied).Scan(&points))
 	if err == nil && points != orders {
 		err = fmt.Errorf("%d points for %d orders", points, orders)
 	}
@@ -101,7 +107,7 @@ func (s *chain) placeOrders(ctx context.Context) error {
 				time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second / time.Duration(s.s.rate))))
 				batch, key := new(pgx.Batch), orderKey(n, s.s.keys)
 				batch.Queue("INSERT INTO orders (id, customer) VALUES ($1, $2)", n, key)
-				e := outbox.Event{AggregateType: "Order", AggregateID: key, Type: "OrderCreated", Topic: s.topic, Payload: orderPayload(n, s.s.size),
+				e := outbox.Event{AggregateType: "Order", AggregateID: key, Type: "OrderCreated", Topic: s.topic, Payload: s.payload(n, key),
 					Headers: map[string]string{"order": fmt.Sprint(n)}}
 				if err := w.Queue(ctx, batch, e); err != nil {
 					return err

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -37,7 +38,8 @@ func (p *probe) of(id string) *passage {
 	return e
 }
 
-// write commits n transactions at the rate, over eight connections.
+// write commits n transactions over eight connections. They arrive at random, at the rate on average, because even gaps
+// can fall in step with a poller.
 func (p *probe) write(ctx context.Context, b *bed, s settings, topic string, n int) error {
 	w := outbox.New(b.dialect, outbox.Options{})
 	due := make(chan int)
@@ -61,11 +63,11 @@ func (p *probe) write(ctx context.Context, b *bed, s settings, topic string, n i
 	}
 	g.Go(func() error {
 		defer close(due)
-		tick := time.NewTicker(time.Second / time.Duration(s.rate))
-		defer tick.Stop()
+		next, random := time.Now(), rand.New(rand.NewPCG(1, uint64(s.rate))) //nolint:gosec // Every contender gets the same arrivals.
 		for i := range n {
+			next = next.Add(time.Duration(random.ExpFloat64() / float64(s.rate) * float64(time.Second)))
 			select {
-			case <-tick.C:
+			case <-time.After(time.Until(next)):
 			case <-ctx.Done():
 				return ctx.Err()
 			}

@@ -85,7 +85,6 @@ const (
 	current   variant = iota // This is the shop as it ships.
 	next                     // It also has the handlers in testdata.
 	impatient                // It is next, with both retry limits at shortLimit.
-	article                  // The article's loop replaces the example's consumer.
 )
 
 const shortLimit = 4 * time.Second
@@ -109,13 +108,11 @@ func command(t testing.TB, language string, v variant) []string {
 			current:   {"-m", "shop"},
 			next:      {"testdata/python/next_shop.py"},
 			impatient: {"testdata/python/next_shop.py", seconds},
-			article:   {"testdata/python/article_loop.py"},
 		}[v]...)
 	}
 	return append(java(t, springJars[language](t)), map[variant][]string{
 		next:      {"--spring.profiles.active=next"},
 		impatient: {"--spring.profiles.active=next", "--postrider.retry-for=" + seconds + "s", "--postrider.unknown-type-for=" + seconds + "s"},
-		article:   {"--spring.profiles.active=article", "--spring.kafka.listener.auto-startup=false"},
 	}[v]...)
 }
 

@@ -2,6 +2,7 @@ package services
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -94,6 +95,30 @@ func TestContract(t *testing.T) {
 					}
 					t.Parallel()
 					c.run(newWorld(t, language, dialect))
+				})
+			}
+		}
+	}
+}
+
+// Go's batches have suites of their own.
+func TestContract_HoldsWithBatches(t *testing.T) {
+	tier.Wide(t)
+	t.Parallel()
+	for _, language := range []string{"python", "async", "spring"} {
+		for i, dialect := range databases[language] {
+			for _, c := range contract {
+				if slices.Contains(c.not, dialect) {
+					continue
+				}
+				t.Run(language+"/"+dialect+"/"+c.name, func(t *testing.T) {
+					if i > 0 || !strings.HasPrefix(c.name, "Projection") {
+						tier.Full(t)
+					}
+					t.Parallel()
+					w := newWorld(t, language, dialect)
+					w.batched = true
+					c.run(w)
 				})
 			}
 		}

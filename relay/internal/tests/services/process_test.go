@@ -53,7 +53,13 @@ func (w *world) run(cmd *exec.Cmd) *process {
 
 // launch starts a replica.
 func (w *world) launch(v variant, env ...string) *process {
-	return w.launchLine(command(w.t, w.language, v), env...)
+	line := command(w.t, w.language, v)
+	if w.batched && isSpring(w.language) {
+		line = append(line, "--postrider.batch=100")
+	} else if w.batched {
+		line = slices.Insert(line, 1, "testdata/python/batched.py")
+	}
+	return w.launchLine(line, env...)
 }
 
 // launchLine gives the replica a zone that is far from UTC, to expose any comparison of local times.

@@ -29,6 +29,7 @@ type world struct {
 	t                 testing.TB
 	language, dialect string
 	name              string // The database, the outbox, the topic and the group all have this name.
+	batched           bool   // The replicas in Python and Spring have batches of 100.
 	server            string // This is the URL of the test's own database server, if it has one.
 	url               *url.URL
 	db                *sql.DB

@@ -23,7 +23,7 @@ if [ "$1" = boot4-avro ]; then
     sed -i.old 's|<dependencies>|&<dependency><groupId>io.apicurio</groupId><artifactId>apicurio-registry-serdes-avro-serde</artifactId><version>2.6.13.Final</version></dependency>|' shop/pom.xml
 fi
 if [ "$1" = boot3 ]; then
-    rm -f shop/src/main/java/example/shop/ArticleLoop.java # This baseline for speed uses Jackson 3.
+    rm -f shop/src/main/java/example/shop/Loop.java shop/src/main/java/example/shop/WriteSpeed.java # These baselines for speed use Jackson 3.
     version=$(sed -n 's|.*<spring-boot.version>\(3[^<]*\)<.*|\1|p' sdk/spring/pom.xml)
     tr -d '\n' <shop/pom.xml | sed "s|<version>4[^<]*<|<version>$version<|; s|starter-webmvc|starter-web|
         s|boot</groupId> *<artifactId>spring-boot-starter-kafka|kafka</groupId><artifactId>spring-kafka|" >pom.xml

@@ -1,0 +1,15 @@
+"""Runs the script or module that its arguments name, with batch=100 as the default of both consumers."""
+
+import runpy
+import sys
+
+from postrider import AsyncConsumer, Consumer
+
+for consumer in (Consumer, AsyncConsumer):
+    consumer.__init__.__kwdefaults__["batch"] = 100
+
+if sys.argv[1] == "-m":
+    runpy.run_module(sys.argv[2], run_name="__main__")
+else:
+    del sys.argv[0]
+    runpy.run_path(sys.argv[0], run_name="__main__")
