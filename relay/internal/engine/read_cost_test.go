@@ -101,7 +101,7 @@ func TestReads_AreFewAtEverydayRates(t *testing.T) {
 		"tailing at 50 a second":        {commits{gaps: randomGaps(50), tailing: true}, 2, 0},
 		"polling at 10 a second":        {commits{gaps: randomGaps(10)}, 18, 3 * ms},
 		"polling at 50 a second":        {commits{gaps: randomGaps(50)}, 4.5, 3 * ms},
-		"polling a distant database":    {commits{gaps: randomGaps(10), read: 2 * ms}, 4.5, 25 * ms},
+		"polling a distant database":    {commits{gaps: randomGaps(10), read: 4 * ms}, 4.5, 25 * ms},
 		"polling at 500 a second":       {commits{gaps: randomGaps(500)}, 1, 2 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {

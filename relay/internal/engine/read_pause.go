@@ -17,10 +17,13 @@ const (
 
 // With Options.AdaptivePolling an event is likely to follow another, so the idle pause is a fraction of the time since
 // the last one. It is also a multiple of the time that an empty read takes, which bounds the load on any database.
+// That multiple is smaller for activeFor after an event, when a read is likely to find the next.
 const (
 	minAdaptive = 5 * time.Millisecond
 	idleShare   = 25
 	readShare   = 20
+	activeShare = 8
+	activeFor   = 500 * time.Millisecond
 )
 
 // maxExpectingPause bounds the first pause while events are expected that nothing will announce.
@@ -83,7 +86,11 @@ func (p *poller) idlePause() time.Duration {
 	if !p.adaptive || p.override.Load() > 0 {
 		return p.longestPause()
 	}
-	return min(max(minAdaptive, time.Since(p.foundAt)/idleShare, readShare*p.emptyRead), p.interval)
+	idle, share := time.Since(p.foundAt), time.Duration(readShare)
+	if idle < activeFor {
+		share = activeShare
+	}
+	return min(max(minAdaptive, idle/idleShare, share*p.emptyRead), p.interval)
 }
 
 // measure records a successful read that began at the given time. If it has events, a new series of pauses begins.

@@ -18,10 +18,11 @@ func TestPoller_IdlePauseFollowsTrafficAndCost(t *testing.T) {
 		idle, read, override, want time.Duration
 	}{
 		"just after an event": {true, 100 * ms, ms / 10, 0, 5 * ms},
-		"ordinary reads":      {true, 100 * ms, ms, 0, 20 * ms},
+		"ordinary reads":      {true, 100 * ms, ms, 0, 8 * ms},
 		"a little later":      {true, 2 * time.Second, ms, 0, 80 * ms},
 		"long idle":           {true, time.Hour, ms, 0, 500 * ms},
-		"costly reads":        {true, 100 * ms, 10 * ms, 0, 200 * ms},
+		"costly reads":        {true, 100 * ms, 10 * ms, 0, 80 * ms},
+		"costly and idle":     {true, time.Second, 10 * ms, 0, 200 * ms},
 		"very costly reads":   {true, 100 * ms, time.Second, 0, 500 * ms},
 		"explicit interval":   {false, 100 * ms, ms, 0, 500 * ms},
 		"woken by the log":    {true, 100 * ms, ms, 5 * time.Second, 5 * time.Second},

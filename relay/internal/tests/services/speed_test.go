@@ -149,7 +149,7 @@ func timeWriters(b *testing.B, w *world, events string) {
 		line = append(command(b, "spring", current), "--spring.profiles.active=write-speed", "--spring.kafka.listener.auto-startup=false",
 			"--spring.datasource.hikari.data-source-properties."+option+"=true")
 	}
-	p := w.launchLine(line, "EVENTS="+events)
+	p := w.launchLine(line, "EVENTS="+events, "_JAVA_OPTIONS=-Xmx1g")
 	p.signaled = true // It may end by itself.
 	p.awaitLog(`seconds: .*\n`)
 	var driver, library float64
