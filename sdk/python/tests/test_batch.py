@@ -212,7 +212,10 @@ def test_a_session_serves_the_next_event_only_if_it_is_untouched(db, trace):
 
     async def handle_async(session, given):
         await asyncio.sleep(0)
-        handle(session.sync_session, given) if trace != "nothing" else await session.run_sync(handle, given)
+        if trace in ("nothing", "hook"):
+            await session.run_sync(handle, given)
+        else:
+            handle(session, given)
 
     def run_async(engine):
         return greenlet_spawn(lambda: Worker(Sessions.of_async(async_sessionmaker(engine)), handle_async).apply(*ids))

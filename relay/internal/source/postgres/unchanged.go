@@ -15,12 +15,12 @@ type version struct {
 	at     time.Time // It is zero if the number is unknown.
 }
 
-// version is unknown for a view, a foreign table, and on a server that counts nothing.
+// version is unknown for a view, a foreign table, a table with heirs, and on a server that counts nothing.
 func (s *tableDriver) version(ctx context.Context) version {
 	var writes *int64
 	err := s.query(ctx, `SELECT sum(pg_stat_get_tuples_inserted(oid) + pg_stat_get_tuples_updated(oid))::int8 FROM pg_class
 		WHERE oid IN (SELECT $1::oid UNION SELECT relid FROM pg_partition_tree($1::oid))
-		HAVING current_setting('track_counts')::bool AND bool_and(relkind IN ('r', 'p'))`, []any{s.layout.catalog.oid}, &writes)
+		HAVING current_setting('track_counts')::bool AND bool_and(relkind = 'p' OR relkind = 'r' AND NOT relhassubclass)`, []any{s.layout.catalog.oid}, &writes)
 	if err != nil || writes == nil || *writes == 0 {
 		return version{}
 	}

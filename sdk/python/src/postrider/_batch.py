@@ -111,13 +111,13 @@ class _Batch:
         decode, reader, record = self.handlers._decode, self.inbox.reader, self._todo.popleft()
         entry, event = decode(record, reader)
         with self.sessions.joined(self.transaction.connection, entry) as (session, for_handler):
-            state = self.sessions.context is nullcontext and session._postrider_state()
+            state = self.sessions.context is nullcontext and session._postrider_state(for_handler)
             while True:
                 with continued_trace(record):
                     context = copy_context()
                     self.sessions.call(entry, session, for_handler, event)
                     is_same = state and self._todo and self._todo[0].type == record.type and context == copy_context()
-                    if not is_same or session._postrider_state() != state:
+                    if not is_same or session._postrider_state(for_handler) != state:
                         session._postrider_prepare()
                         break
                 next(self._turn)

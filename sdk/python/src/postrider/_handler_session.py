@@ -38,7 +38,7 @@ class HandlerSession(Session):
         if transaction := self.get_transaction():
             transaction._prepare_impl()
 
-    def _postrider_state(self) -> object:
+    def _postrider_state(self, wrapper: object) -> object:
         """Returns what a handler could leave behind, or None if it has objects or a hook follows its transaction."""
         self._postrider_changed, hooks, transaction = False, self.dispatch, self._transaction
         if hooks.before_commit or len(hooks.after_commit) > 1 or hooks.after_begin or hooks.after_transaction_end:
@@ -47,7 +47,7 @@ class HandlerSession(Session):
             return None
         if self.identity_map or self._new or hooks.after_transaction_create:
             return None
-        return dict(self.info), dict(vars(self))
+        return dict(self.info), dict(vars(self)), wrapper is self or dict(vars(wrapper))
 
     def begin(self, nested: bool = False) -> SessionTransaction:
         """The end of `with session.begin()` must not commit either, and that of a subtransaction only flushes."""

@@ -44,6 +44,7 @@ final class BatchCallbacks implements TransactionSynchronization {
             Inbox.requireUnmarked(transaction);
             transaction.flushChanges();
             setAside(delivery);
+            transaction.flushChanges();
         }
         if (Libraries.JPA) {
             Entities.clear();
