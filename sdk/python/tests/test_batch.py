@@ -192,6 +192,18 @@ def test_each_event_has_its_own_session_and_hooks(db):
     assert db.column("SELECT event_type FROM outbox_events ORDER BY id") == effects(db) == ["a1", "b1", "c1", "d1"]
 
 
+@once_on("postgres")
+def test_work_that_is_undone_gets_the_hooks_of_a_rollback(db):
+    sessions, queued, sent = sessionmaker(db.observer), [], []
+    event.listen(sessions, "after_commit", lambda _: (sent.extend(queued), queued.clear()))
+    event.listen(sessions, "after_rollback", lambda _: queued.clear())
+    handle = after("c1", fail)
+    Worker(Sessions.of_sync(sessions), lambda *given: queued.append(given[1].id) or handle(*given)).apply(
+        "a1", "b1", "c1", "d1"
+    )
+    assert sent == ["a1", "b1", "d1"]
+
+
 TENANT = ContextVar("tenant", default=None)
 TRACES = {
     "nothing": add,
@@ -199,6 +211,7 @@ TRACES = {
     "attribute": lambda session, _: setattr(session, "tenant", "eu"),
     "object": lambda session, _: session.add(Effect(name="a")),
     "hook": lambda session, _: event.listen(session, "after_commit", lambda _: None),
+    "option": lambda session, _: session.connection().execution_options(schema_translate_map={"a": "b"}) and None,
     "variable": lambda *_: TENANT.set("eu") and None,
 }
 
@@ -207,12 +220,13 @@ TRACES = {
 @pytest.mark.parametrize("trace", TRACES)
 def test_a_session_serves_the_next_event_only_if_it_is_untouched(db, trace):
     def handle(session, given):
-        seen.append((session, TENANT.get()))
+        connection = getattr(session, "sync_session", session).get_bind()
+        seen.append((session, TENANT.get() or connection.get_execution_options().get("schema_translate_map")))
         TRACES[trace](session, given)
 
     async def handle_async(session, given):
         await asyncio.sleep(0)
-        if trace in ("nothing", "hook"):
+        if trace in ("nothing", "hook", "option"):
             await session.run_sync(handle, given)
         else:
             handle(session, given)

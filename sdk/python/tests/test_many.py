@@ -52,6 +52,8 @@ def test_an_invalid_event_is_named_and_none_is_written(db):
                 write_events(session, [note(0), note(1, columns={"tenant": "eu"})])
             with pytest.raises(TypeError, match="pass each event as a NewEvent"):
                 write_events(session, [note(0), Note()])
+            with pytest.raises(TypeError, match="an argument of its own"):
+                note(1, columns={"event_type": "Other"})
             write_events(session, [note(2)])
 
     db.run(run)

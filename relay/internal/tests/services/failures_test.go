@@ -204,6 +204,9 @@ func unfinishedHandler(w *world) {
 	} else {
 		w.expect(e[3])
 	}
+	if w.batched && w.dialect == "mysql" { // There, a handler must not commit a batch that others have failed.
+		w.settle(dead...)
+	}
 	w.expect(w.write(w.event("OrderRushed", keyOn(0)))...) // Its handler commits early, but then finishes.
 	w.load(partitions)
 	w.settle(dead...)

@@ -85,8 +85,11 @@ class _Batch:
 
     def run(self) -> None:
         self._turn, self._todo, paused = self._turns(), deque(self.records), list[_Paused]()
+        connection = self.transaction.connection
+        options = connection.get_execution_options()
         try:
             while self._todo:
+                connection._execution_options = options  # A handler may have chosen a schema_translate_map.
                 next(self._turn)
                 paused.append(_Paused(self._todo[0], self._serve(), self.sessions))
                 paused[-1].resume()

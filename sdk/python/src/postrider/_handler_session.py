@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
@@ -47,7 +48,15 @@ class HandlerSession(Session):
             return None
         if self.identity_map or self._new or hooks.after_transaction_create:
             return None
-        return dict(self.info), dict(vars(self)), wrapper is self or dict(vars(wrapper))
+        options = self._postrider_connection.get_execution_options()
+        return options, dict(self.info), dict(vars(self)), wrapper is self or dict(vars(wrapper))
+
+    def _postrider_fail(self) -> None:
+        """Runs the hooks of a rollback, which the inbox is about to make, unless the session has made it itself."""
+        if (transaction := self.get_transaction()) and transaction._state.name in ("ACTIVE", "PREPARED"):
+            with suppress(Exception):
+                self.dispatch.after_rollback(self)
+                self.dispatch.after_soft_rollback(self, transaction)
 
     def begin(self, nested: bool = False) -> SessionTransaction:
         """The end of `with session.begin()` must not commit either, and that of a subtransaction only flushes."""

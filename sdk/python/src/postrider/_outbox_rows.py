@@ -17,6 +17,7 @@ from ._schedule import due_value
 
 Row = dict[str, object]
 
+_ARGUMENTS = frozenset(("event_id", "event_type", "payload", "aggregate_type", "aggregate_id", "headers"))
 _NULL_BY_DEFAULT = frozenset(("headers", "topic", "message_key", "next_retry_at"))
 
 
@@ -38,6 +39,8 @@ class NewEvent:
 
     def __post_init__(self) -> None:
         check_aggregate_id(self.aggregate_id)
+        if self.columns and (repeated := _ARGUMENTS.intersection(self.columns)):
+            raise TypeError(f"columns has {min(repeated)}, which is an argument of its own; pass it only as that")
 
 
 def row_of(event: NewEvent, table: OutboxTable, zone: tzinfo | None, trace: Mapping[str, str]) -> Row:

@@ -97,7 +97,11 @@ class Sessions:
                 # Joining now also covers a handler that names the engine in bind_arguments.
                 session.connection(bind_arguments={"bind": connection})
                 session._postrider_changed = False
-                yield session, for_handler
+                try:
+                    yield session, for_handler
+                except BaseException:
+                    session._postrider_fail()
+                    raise
                 session.commit()
                 end_loan()  # Flask's teardown follows, which cannot use a session that has committed.
         except InvalidRequestError as error:

@@ -26,6 +26,7 @@ final class BatchCallbacks implements TransactionSynchronization {
     private final DatabaseTransaction transaction;
     private final List<TransactionSynchronization> shared;
     private final Set<Object> sharedResources;
+    private final Object settings;
     private final List<Waiting> waiting = new ArrayList<>();
 
     BatchCallbacks(DatabaseTransaction transaction) {
@@ -33,6 +34,21 @@ final class BatchCallbacks implements TransactionSynchronization {
         TransactionSynchronizationManager.registerSynchronization(this);
         shared = TransactionSynchronizationManager.getSynchronizations();
         sharedResources = Set.copyOf(TransactionSynchronizationManager.getResourceMap().keySet());
+        settings = transaction.session() == null ? null : transaction.session().settings();
+    }
+
+    /** Returns why the event needs a transaction of its own after all, or null. */
+    String whyAlone() {
+        HibernateSession session = transaction.session();
+        if (session == null) {
+            return null;
+        }
+        if (!session.settings().equals(settings)) {
+            return "changes the settings of Hibernate's session";
+        }
+        // After the commit, a callback could no longer load anything through an entity. MyBatis's never does.
+        boolean hasCallbacks = own().stream().anyMatch(it -> !it.getClass().getName().startsWith("org.mybatis."));
+        return hasCallbacks && session.hasEntities() ? "has both entities and transaction callbacks" : null;
     }
 
     void endEvent(Delivery delivery) {

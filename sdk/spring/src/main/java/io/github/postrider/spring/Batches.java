@@ -9,13 +9,19 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
 
 /** Applies several events of a partition in one transaction. Whatever is unusual is left to an attempt of its own. */
-record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing tracing) {
+record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing tracing, Set<String> aloneTypes) {
     // A batch that has run for this long starts no further handler, because a rebalance or a shutdown would wait.
     private static final Duration TIME_LIMIT = Duration.ofSeconds(2);
     private static final String DUPLICATE = "one of its events may be a duplicate";
+
+    Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing tracing) {
+        this(properties, inbox, handlers, tracing, ConcurrentHashMap.newKeySet());
+    }
 
     /** Returns the outcomes of the first records, which are finished. It calls reach before each handler. */
     List<Outcome> apply(List<Delivery> batch, Consumer<Delivery> reach) {
@@ -50,7 +56,7 @@ record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing
 
     /** Any event of the last owner's last batch may have killed it, which only single attempts can show. */
     private boolean isUsual(Delivery delivery) {
-        return delivery.id != null && handlers.types().contains(delivery.type)
+        return delivery.id != null && handlers.types().contains(delivery.type) && !aloneTypes.contains(delivery.type)
                 && !delivery.isSuspect(properties.batch()) && !inbox.parked.mayHave(delivery);
     }
 
@@ -73,6 +79,7 @@ record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing
             tracing.continuing(delivery, properties.group(), () -> {
                 try {
                     inbox.handle(delivery);
+                    requireSharing(delivery, callbacks.whyAlone());
                     callbacks.endEvent(delivery);
                     return null;
                 } catch (Exception e) {
@@ -85,6 +92,14 @@ record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing
             }
         }
         return Outcome.APPLIED;
+    }
+
+    private void requireSharing(Delivery delivery, String whyAlone) {
+        if (whyAlone != null) {
+            aloneTypes.add(delivery.type);
+            throw new Failure(Kind.RETRIABLE,
+                    "the handler of " + delivery.type + " " + whyAlone + ", so its events run alone from now on");
+        }
     }
 
     /** If a handler committed the rows, the events that follow it would count as applied. */

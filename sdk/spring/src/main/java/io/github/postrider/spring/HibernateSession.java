@@ -4,9 +4,12 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.PersistenceException;
 import jakarta.transaction.Synchronization;
 import java.util.ArrayDeque;
+import java.util.List;
 import java.util.Queue;
+import java.util.stream.Collectors;
 import org.hibernate.Session;
 import org.hibernate.SessionEventListener;
+import org.hibernate.engine.spi.SessionImplementor;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.support.ResourceTransactionManager;
@@ -84,6 +87,18 @@ final class HibernateSession {
     void clear() {
         entities.clear();
         forget();
+    }
+
+    boolean hasEntities() {
+        return entities.unwrap(Session.class).getStatistics().getEntityCount() > 0;
+    }
+
+    /** Returns what a handler can set for the rest of the session. Enabling a filter again makes another object. */
+    Object settings() {
+        var session = entities.unwrap(SessionImplementor.class);
+        var filters = session.getLoadQueryInfluencers().getEnabledFilterNames().stream()
+                .collect(Collectors.toMap(name -> name, session::getEnabledFilter));
+        return List.of(session.isDefaultReadOnly(), session.getHibernateFlushMode(), session.getCacheMode(), filters);
     }
 
     /** With open-in-view, the session and its listeners outlive the transaction. */

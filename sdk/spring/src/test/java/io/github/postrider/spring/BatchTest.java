@@ -6,6 +6,8 @@ import static org.assertj.core.api.Assertions.catchThrowable;
 
 import io.github.postrider.spring.PostriderProperties.OnFailure;
 import io.github.postrider.spring.Service.Stack;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -16,9 +18,11 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.hibernate.Session;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.springframework.orm.jpa.EntityManagerFactoryUtils;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import shop.Account;
@@ -150,7 +154,7 @@ class BatchTest {
 
     @ParameterizedTest
     @MethodSource("jpaStacks")
-    void entitiesAreSavedAfterTheirCallbacksAndReadAgain(Stack stack) {
+    void entitiesAreSavedAndReadAgain(Stack stack) {
         use(stack, id -> {
             Accounts accounts = service.bean(Accounts.class);
             if (id.equals("a2")) {
@@ -158,11 +162,46 @@ class BatchTest {
                 return;
             }
             Account account = accounts.findById("a").orElseGet(() -> accounts.save(new Account("a")));
-            service.context().publishEvent(new BeforeCommit(() -> account.points++));
+            account.points++;
         });
         apply("a1", "a2", "a3");
         assertThat(calls).hasSize(3);
         assertThat(service.committed("SELECT points FROM accounts")).containsExactly("12");
+    }
+
+    @ParameterizedTest
+    @MethodSource("jpaStacks")
+    void callbackAfterTheCommitFindsItsEntityManaged(Stack stack) {
+        var managed = new ArrayList<Boolean>();
+        use(stack, id -> {
+            Account account = service.bean(Accounts.class).save(new Account(id));
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCommit() {
+                    managed.add(entities().contains(account));
+                }
+            });
+        });
+        apply("a1", "b1", "c1");
+        assertThat(calls).containsExactly("a1", "a1", "b1", "c1");
+        assertThat(managed).containsExactly(true, true, true);
+    }
+
+    @ParameterizedTest
+    @MethodSource("jpaStacks")
+    void settingsOfHibernatesSessionReachNoOtherEvent(Stack stack) {
+        use(stack, id -> {
+            Session session = entities().unwrap(Session.class);
+            assertThat(session.isDefaultReadOnly()).isFalse();
+            session.setDefaultReadOnly(id.equals("b1"));
+        });
+        apply("a1", "b1", "c1");
+        assertThat(calls).containsExactly("a1", "b1", "a1", "b1", "c1");
+        assertThat(effects()).containsExactly("a1", "b1", "c1");
+    }
+
+    private EntityManager entities() {
+        return EntityManagerFactoryUtils.getTransactionalEntityManager(service.bean(EntityManagerFactory.class));
     }
 
     @Test
