@@ -59,6 +59,7 @@ func (s *tableDriver) describe(a *sqlstore.Admin) {
 	l := s.layout
 	a.Dialect, a.Decode, a.Encode, a.Instant, a.ReusesIDs = l.dialect(), l.rawEvent, l.hexFilter, l.instant, l.catalog.sequence == nil
 	a.RareSource, a.KeyTerm, a.Window = a.Table, a.Key, s.window(nil)
+	a.Version = s.version
 	a.IndexTerms = func(expr string) []string { return []string{"(" + strings.ReplaceAll(expr, `t."`, `"`) + ")", a.ID} }
 	if l.is.Scheduled != "FALSE" && !l.hasTimeIndex() {
 		a.ScheduleIndex = l.createIndex("INDEX", l.cols.Status, l.cols.NextRetryAt, l.cols.ID)

@@ -32,7 +32,7 @@ func (s *tableDriver) windowStart(ctx context.Context, sure *bool) int64 {
 // sure is false if there may be pending rows below it.
 func (s *tableDriver) lowEnd(ctx context.Context) (low int64, sure bool) {
 	hint, now := s.lowHint(ctx), s.version(ctx)
-	if last := s.searched.Load(); last != nil && last.hint == hint && last.version.holds(now) {
+	if last := s.searched.Load(); last != nil && last.hint == hint && now != "" && last.version == now {
 		return last.low, true
 	}
 	if low, sure = s.searchLowEnd(ctx, hint); sure {
@@ -44,7 +44,7 @@ func (s *tableDriver) lowEnd(ctx context.Context) (low int64, sure bool) {
 // searchedFrom is the last search for the low end, which an idle relay need not repeat for every count.
 type searchedFrom struct {
 	hint, low int64
-	version   version
+	version   string
 }
 
 func (s *tableDriver) searchLowEnd(ctx context.Context, hint int64) (low int64, sure bool) {

@@ -44,7 +44,7 @@ type keeper struct {
 	long       int           // see longRun
 	at         int64         // the sweep has come down to here; 0: at the top
 	resting    time.Time
-	swept      version // the table at the start of the last sweep, unless that found a row or failed
+	swept      string // the table's version at the start of the last sweep, unless that found a row or failed
 	sweptLanes []bool
 	seen       atomic.Int64 // the sequence's last value
 	ahead      bool         // the cursor was beyond it
@@ -329,7 +329,7 @@ func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) (un
 		}
 		// Only in the own table can no row become overdue without a write.
 		now := k.store.version(ctx)
-		if l.own && k.swept.holds(now) && slices.Equal(k.sweptLanes, lanes) {
+		if l.own && now != "" && k.swept == now && slices.Equal(k.sweptLanes, lanes) {
 			k.resting = time.Now()
 			return nil, nil
 		}
@@ -337,7 +337,7 @@ func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) (un
 	}
 	defer func() {
 		if len(unknown) > 0 || err != nil {
-			k.swept = version{}
+			k.swept = ""
 		}
 	}()
 	var low *int64

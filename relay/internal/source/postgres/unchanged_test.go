@@ -1,12 +1,15 @@
 package postgres
 
 import (
+	"context"
+	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	backend "github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 func TestStore_SettledRowsAreReadAgainOnlyAfterAWrite(t *testing.T) {
@@ -21,39 +24,44 @@ func TestStore_SettledRowsAreReadAgainOnlyAfterAWrite(t *testing.T) {
 		k, conn := st.keeper, s.conn()
 		k.pause = 0
 		cursor := st.scanner.View().Cursor
-		look := func() (found int, low int64) {
+		var scan sqlstore.UnknownScan
+		admin, queries := new(*st.Store.SQL()), 0
+		query := admin.Query
+		admin.Query = func(ctx context.Context, sql string, args ...any) ([]backend.Row, error) {
+			queries++
+			return query(ctx, sql, args...)
+		}
+		look := func() (found int, low, unknown int64) {
 			rows, err := k.candidates(ctx, cursor, nil)
 			require.NoError(t, err)
 			low, sure := st.lowEnd(ctx)
 			require.True(t, sure)
-			return len(rows), low
+			n, err := scan.Count(ctx, admin)
+			require.NoError(t, err)
+			return len(rows), low, n.Value
 		}
-		awaitWrites := func(n int64) {
+		awaitWrites := func(n string) {
 			until(t, "the server's statistics", func() bool {
 				exec(t, conn, "SELECT FROM outbox_events") // A session reports only between its statements.
 				_, _ = st.chunkUpTo(ctx, cursor, 1)
-				return st.version(ctx).writes >= n
+				return strings.HasPrefix(st.version(ctx), n+"@")
 			})
 		}
-		awaitWrites(4)
+		awaitWrites("4")
 		look()
-		swept, searched := k.swept, st.searched.Load()
-		found, low := look()
-		require.Zero(t, found)
+		searched, before := st.searched.Load(), queries
+		found, low, unknown := look()
+		require.Zero(t, found+int(unknown))
 		require.Greater(t, low, int64(1))
-		require.Equal(t, swept, k.swept, "another sweep has begun")
 		require.Same(t, searched, st.searched.Load(), "the low end was searched again")
+		require.Equal(t, before, queries, "the statuses were read again")
+		require.Equal(t, st.version(ctx), k.swept)
 
-		k.swept.at = time.Now().Add(-trustUnchanged)
-		look()
-		require.WithinDuration(t, time.Now(), k.swept.at, trustUnchanged/2)
-
-		exec(t, conn, "UPDATE outbox_events SET status = 'NEW' WHERE event_id = 'a'")
-		awaitWrites(5)
-		for range 2 { // A sweep that has found a row is repeated.
-			found, low = look()
-			require.Equal(t, 1, found)
-			require.EqualValues(t, 1, low)
+		exec(t, conn, "UPDATE outbox_events SET status = CASE event_id WHEN 'a' THEN 'NEW' ELSE 'ODD' END")
+		awaitWrites("6")
+		for range 2 { // A look that has found a row is repeated.
+			found, low, unknown = look()
+			require.Equal(t, []int64{1, 1, 1}, []int64{int64(found), low, unknown})
 		}
 	})
 }

@@ -89,6 +89,8 @@ type Indexes struct {
 	DueSource func(limit int) string
 	// StatusSource has an index ordered by status over all rows; "" if there is none.
 	StatusSource string
+	// Version, if set, returns a text that stays the same only while no row is written, or "" if that is unknown.
+	Version func(context.Context) string
 	// StatusChecked means that a constraint rules out unknown status values.
 	StatusChecked bool
 	// Window returns a source of the limited range of rows in which the backlog starts. It stands in for an

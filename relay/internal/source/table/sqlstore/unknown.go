@@ -21,6 +21,10 @@ type UnknownScan struct {
 	mu    sync.Mutex
 	below string   // the row id below which the next older window lies; "" starts over
 	found []string // rechecked on each call, so that an alert does not clear when the window moves on
+
+	began   string // the table's version when the windows last started over
+	covered string // a version at which they have covered the table, and found nothing
+	exact   bool   // whether one call did that
 }
 
 // Count implements event.Admin.
@@ -41,6 +45,23 @@ func (u *UnknownScan) find(ctx context.Context, a *Admin) (ids []string, complet
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	var version string
+	if a.Version != nil && a.StatusSource == "" {
+		version = a.Version(ctx)
+	}
+	if version != "" && version == u.covered {
+		return nil, u.exact, nil
+	}
+	if u.below == "" {
+		u.began = version
+	}
+	defer func() {
+		if err != nil {
+			u.began = ""
+		} else if u.below == "" && len(ids) == 0 {
+			u.covered, u.exact = u.began, complete
+		}
+	}()
 	status, row := a.Quote(a.Columns.Status), a.Row
 	var ranges []string
 	if complete = a.StatusSource != ""; complete {
