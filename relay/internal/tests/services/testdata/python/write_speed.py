@@ -32,7 +32,8 @@ def driver(session):
 
 
 def library(session):
-    write_events(session, [NewEvent("OrderCreated", o, aggregate_type="Order", aggregate_id=o.order_no) for o in orders])
+    events = [NewEvent("OrderCreated", o, aggregate_type="Order", aggregate_id=o.order_no) for o in orders]
+    write_events(session, events)
 
 
 new, times = sessions(), {driver: [], library: []}

@@ -41,7 +41,8 @@ record WriteSpeed(Outbox outbox, JdbcTemplate jdbc, TransactionTemplate transact
         long began = System.nanoTime();
         transactions.executeWithoutResult(status -> write.run());
         double seconds = (System.nanoTime() - began) / 1e9;
-        Assert.state(jdbc.queryForObject("SELECT count(*) FROM outbox_events", Long.class) == events, "rows are missing");
+        long rows = jdbc.queryForObject("SELECT count(*) FROM outbox_events", Long.class);
+        Assert.state(rows == events, "rows are missing");
         jdbc.execute("TRUNCATE outbox_events");
         return seconds;
     }
