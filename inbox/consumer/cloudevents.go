@@ -74,7 +74,8 @@ func (a *applier) findBareIDs(ctx context.Context, b batch) error {
 	if len(args) == 0 {
 		return nil
 	}
-	query := numbered(a.Dialect, "SELECT event_id FROM inbox_events WHERE event_id IN (?"+strings.Repeat(", ?", len(args)-1)+") AND consumer_group = ?")
+	table, _ := a.Dialect.QuoteTable(a.Inbox.Table)
+	query := "SELECT event_id FROM " + table + numbered(a.Dialect, " WHERE event_id IN (?"+strings.Repeat(", ?", len(args)-1)+") AND consumer_group = ?")
 	stored, err := readTexts(a.DB.QueryContext(ctx, query, append(args, a.Group)...))
 	if err != nil {
 		return fmt.Errorf("look up events in inbox_events: %w", err)

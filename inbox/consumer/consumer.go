@@ -27,8 +27,9 @@ func New(options Options) *Consumer {
 	if err := errors.Join(c.o.check(), checkHandler(options.Handler)); err != nil {
 		c.err = fmt.Errorf("configure consumer %q: %w", c.o.Group, err)
 	} else if c.o.Fence == nil {
+		setDefault(&c.o.Inbox.Table, "inbox_events")
 		box := inbox.New(c.o.Dialect, c.o.Group, c.o.Inbox)
-		c.o.Fence, c.err = box, box.Err()
+		c.o.Fence, c.o.ownFence, c.err = box, true, box.Err()
 	}
 	if c.err == nil {
 		c.o.standardInbox = options.Fence == nil && options.Inbox.Table == "" && options.Inbox.Columns == inbox.Columns{}

@@ -40,7 +40,7 @@ type Start int
 const (
 	// Earliest begins with the oldest record, in new partitions too.
 	Earliest Start = iota
-	// Latest begins with what is written from now on, and logs which partitions it does that for.
+	// Latest begins with what is written from now on, and logs which partitions it does that for. A saved position wins.
 	Latest
 )
 
@@ -203,6 +203,7 @@ type Options struct {
 	Logger *slog.Logger // defaults to slog.Default()
 	Hooks  Hooks
 
+	ownFence      bool // The consumer has made the fence from Inbox.
 	standardInbox bool // The fence is inbox_events as Postrider creates it.
 }
 

@@ -23,12 +23,14 @@ type parkedTable struct {
 func newParkedTable(o *Options) parkedTable {
 	d := o.Dialect
 	quoted, _ := d.QuoteTable(o.ParkedTable)
+	events, _ := d.QuoteTable(o.Inbox.Table)
 	// Only the libraries for Python and Spring have left rows of applied events, and they know only the standard inbox.
 	applied := "1 = 0"
 	if o.standardInbox {
-		applied = "EXISTS (SELECT 1 FROM inbox_events e WHERE e.consumer_group = p.consumer_group AND e.event_id = p.event_id)"
+		applied = "EXISTS (SELECT 1 FROM INBOX e WHERE e.consumer_group = p.consumer_group AND e.event_id = p.event_id)"
 	}
-	bind := func(query string) string { return numbered(d, strings.ReplaceAll(query, "TABLE", quoted)) }
+	names := strings.NewReplacer("TABLE", quoted, "INBOX", events)
+	bind := func(query string) string { return names.Replace(numbered(d, query)) }
 	conflict := " ON CONFLICT (consumer_group, event_id) DO NOTHING"
 	if d == outbox.MySQL || d == outbox.MariaDB {
 		conflict = " ON DUPLICATE KEY UPDATE consumer_group = consumer_group"

@@ -25,7 +25,10 @@ func (a *applier) awaitTables(ctx context.Context) error {
 			if err := a.checkTables(ctx); err != nil {
 				return err
 			}
-			return a.checkPositions(ctx)
+			if err := a.checkPositions(ctx); err != nil {
+				return err
+			}
+			return a.qualifyTables(ctx)
 		})
 		if result.Err == nil || ctx.Err() != nil {
 			return nil

@@ -113,7 +113,7 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 	if signal(m.assignments); len(skipping) > 0 {
 		slices.Sort(skipping)
 		m.Log.Warn("no committed offsets; starting at the latest offset (Options.Start), so this group "+
-			"will never read the existing records", "partitions", skipping)
+			"will never read the existing records, except in partitions for which its database has a position", "partitions", skipping)
 	}
 	return from, nil
 }

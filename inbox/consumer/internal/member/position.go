@@ -23,6 +23,7 @@ type standing struct {
 
 	held    bool  // No handler may run until the partition has started.
 	started bool  // It has started at least once.
+	latest  bool  // Options.Start has chosen the offset, which a row overrules.
 	fetched int64 // Where the client began, or None.
 
 	saved    int64         // The offset that may be committed. Before the first start, it is the one that Kafka has.
@@ -95,6 +96,7 @@ func (p *Partition) track(o origin) {
 	s := p.standing
 	p.topicID, s.name, s.log = o.topicID, position.RowOf(p.At.Topic, o.topicID, p.At.Partition), o.log
 	s.mark, s.assigned = o.markAt(p.At)
+	s.latest = o.latest
 	if s.saved = o.offset; o.offset < 0 || s.mark == position.Stale {
 		s.saved, s.mark = position.None, position.Saved
 	}
@@ -180,6 +182,9 @@ func (p *Partition) start(since int64) (again bool) {
 	if !s.started && s.row != position.None && s.needs == position.None { // Its earlier owner need not have committed.
 		p.inherited.Store(b.end)
 	}
+	if s.latest && s.row != position.None { // The group's offsets have expired.
+		s.mark = position.Saved
+	}
 	start, row := position.Start(position.Facts{Offset: s.saved, Mark: s.mark, Row: s.row, LogStart: b.start, LogEnd: b.end, Since: since, Assigned: s.assigned})
 	switch {
 	case start > b.end:
@@ -193,7 +198,7 @@ func (p *Partition) start(since int64) (again bool) {
 		return false
 	case start < s.saved:
 		p.log.Warn("the group's offset is ahead of this database; reading again from the database's position",
-			"offset", s.saved, "position", row, "meaning", "the database was restored, or a member with another database has read for this group")
+			"offset", s.saved, "position", row, "meaning", "the database was restored, a member with another database has read for this group, or its offsets had expired")
 	}
 	switch {
 	case s.started && p.queue.Restart(start):

@@ -90,7 +90,7 @@ func TestOpen_BeginsWithTheNote(t *testing.T) {
 	require.NoError(t, r.end())
 	at := slices.Index(seen.all, "BEGIN")
 	require.Positive(t, at)
-	require.Contains(t, seen.all[at+1], `INSERT INTO "inbox_events"`)
+	require.Regexp(t, `^INSERT INTO "\w+"\."inbox_events"`, seen.all[at+1])
 	require.Equal(t, []string{"|", change, "|", "COMMIT"}, seen.all[at+2:at+6])
 }
 

@@ -62,6 +62,24 @@ func TestCase_K09_LatestNamesWhatItSkips(t *testing.T) {
 	require.Empty(t, w.effects("a"))
 }
 
+func TestConsumer_LatestContinuesAtItsPositionAfterTheOffsetsExpire(t *testing.T) {
+	t.Parallel()
+	w := small(t, 1)
+	w.produce(w.events(0, 0, 7, "old")...)
+	latest := func(o *consumer.Options) { o.Start = consumer.Latest }
+	r := w.start(latest)
+	w.await("the first start", func() bool { return w.committed(w.topic, 0) == 7 })
+	require.NoError(t, r.end())
+	_, err := w.admin.DeleteGroup(t.Context(), w.group)
+	require.NoError(t, err)
+	w.produce(w.events(0, 7, 3, "unread")...)
+
+	w.start(latest)
+	w.await("the end", func() bool { return w.committed(w.topic, 0) == 10 })
+	require.Len(t, w.effects("unread"), 3)
+	require.Empty(t, w.effects("old"))
+}
+
 // TestCase_K10_LostOffset holds that an offset which no longer exists is loud: Run ends with what is
 // gone, or goes on with the oldest record where that was chosen.
 func TestCase_K10_LostOffset(t *testing.T) {

@@ -1,0 +1,48 @@
+package consumer
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/outbox"
+)
+
+// qualifyTables adds the schema to the tables' names before any handler runs. A handler's SET search_path or USE outlasts
+// its transaction, and would send the connection's later statements to a tenant's tables.
+func (a *applier) qualifyTables(ctx context.Context) error {
+	if a.Dialect == outbox.SQLite {
+		return nil
+	}
+	for _, name := range []*string{&a.Inbox.Table, &a.Inbox.HorizonTable, &a.ParkedTable} {
+		if parts, _ := outbox.SplitTable(*name); len(parts) != 1 {
+			continue
+		}
+		schema, err := a.schemaOf(ctx, *name)
+		if err != nil {
+			return fmt.Errorf("find the schema of %s: %w", *name, err)
+		} else if schema.Valid {
+			*name = a.Dialect.QuoteIdent(schema.String) + "." + *name
+		}
+	}
+	if a.parked = newParkedTable(a.Options); a.positions.Table != nil {
+		a.positions.Name = newPositions(a.Options).Name
+	}
+	if a.ownFence {
+		a.Fence = inbox.New(a.Dialect, a.Group, a.Inbox)
+	}
+	return nil
+}
+
+// schemaOf returns NULL if PostgreSQL has no such table. With a Fence or Hold, the consumer needs fewer.
+func (a *applier) schemaOf(ctx context.Context, table string) (schema sql.NullString, err error) {
+	if a.Dialect != outbox.Postgres {
+		err = a.DB.QueryRowContext(ctx, "SELECT DATABASE()").Scan(&schema)
+		return schema, err
+	}
+	quoted, _ := a.Dialect.QuoteTable(table)
+	err = a.DB.QueryRowContext(ctx, "SELECT (SELECT nspname::text FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid "+
+		"WHERE pg_class.oid = to_regclass($1))", quoted).Scan(&schema)
+	return schema, err
+}
