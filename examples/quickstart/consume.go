@@ -15,13 +15,8 @@ func reserve(ctx context.Context, tx *sql.Tx, _ consumer.Event, o OrderPlaced) e
 }
 
 func consume(ctx context.Context, db *sql.DB, brokers []string) error {
-	options := consumer.Options{
-		Group:   "inventory",
-		Topics:  []string{"Order-events"},
-		Kafka:   []kgo.Opt{kgo.SeedBrokers(brokers...)},
-		DB:      db,
-		Dialect: dialect,
-	}
-	options.Handler = consumer.Types(consumer.Handle(reserve), consumer.Ignore("OrderInvoiced"))
-	return consumer.New(options).Run(ctx)
+	return consumer.New(consumer.Options{
+		Group: "inventory", Topics: []string{"Order-events"}, Kafka: []kgo.Opt{kgo.SeedBrokers(brokers...)},
+		DB: db, Dialect: dialect, Handler: consumer.Types(consumer.Handle(reserve)),
+	}).Run(ctx)
 }

@@ -15,7 +15,7 @@ import (
 func TestGuide_WriterFillsTheTableThatItsReferenceShows(t *testing.T) {
 	t.Parallel()
 	ctx, pool := t.Context(), newPool(t)
-	page, err := os.ReadFile("../../docs/reference/writer.md")
+	page, err := os.ReadFile("../../docs/reference/go.md")
 	require.NoError(t, err)
 	_, err = pool.Exec(ctx, string(regexp.MustCompile(`CREATE TABLE[^;]+`).Find(page)))
 	require.NoError(t, err)

@@ -61,6 +61,12 @@ func _() {
 	use(writer)
 }
 
+func _(options *consumer.Options) {
+	keys, err := protect.LoadEncryptionKeys("keys.json")
+	use(err)
+	options.Decrypt = keys.Decrypt
+}
+
 func _(mux *http.ServeMux) {
 	relay, err := app.Embed(app.EmbedOptions{
 		Settings: map[string]string{
@@ -83,11 +89,6 @@ func _(err, errRateLimited, errAccountClosed error) error {
 		return consumer.Permanent(err)
 	}
 	return err
-}
-
-func _(c *consumer.Consumer) {
-	c.Pause()        // no new handler starts
-	defer c.Resume() // continues where it stopped
 }
 
 func _(options *consumer.Options) {
@@ -144,14 +145,6 @@ func TestGuide_ChangedEventsDecodeAsItsTableSays(t *testing.T) {
 		_, err := consumer.Decode[OrderShipped](consumer.Event{Payload: []byte(payload)})
 		require.True(t, consumer.IsPermanent(err), payload)
 	}
-}
-
-func _() {
-	options := outbox.ArticleMySQL()
-	options.TimeZone = time.UTC
-	options.Set["created_at"] = "UTC_TIMESTAMP()"
-	options.Set["updated_at"] = "UTC_TIMESTAMP()"
-	use(options)
 }
 
 func TestGuide_OnlyAPointerReceivesATombstone(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -42,17 +43,19 @@ func commandReference(root *cobra.Command) string {
 		"SIGTERM, SIGINT and `--timeout` end every command. One that is still busy exits with code 1 after 5 s, or 15 s if it is\n" +
 		"changing events. `run` first drains for up to `relay.shutdown_timeout`. A second signal exits at once.\n\n" +
 		"## Global flags\n")
-	writeFlags(&b, root)
+	writeFlags(&b, flagRows(root))
 	for _, top := range root.Commands() {
 		if !top.IsAvailableCommand() {
 			continue
 		}
 		fmt.Fprintf(&b, "\n## %s\n", top.Name())
+		shared := writeSharedFlags(&b, top)
 		for _, cmd := range leaves(top) {
 			if cmd != top {
 				fmt.Fprintf(&b, "\n### %s %s\n", top.Name(), cmd.Name())
 			}
 			writeCommand(&b, cmd)
+			writeFlags(&b, slices.DeleteFunc(flagRows(cmd), func(row string) bool { return shared[row] != nil }))
 		}
 	}
 	b.WriteString("\n## Exit codes\n\n|Code|Meaning|\n|---|---|\n")
@@ -69,7 +72,6 @@ func writeCommand(b *strings.Builder, cmd *cobra.Command) {
 	}
 	examples := strings.ReplaceAll("\n"+cmp.Or(cmd.Example, cmd.CommandPath()), "\n  ", "\n")
 	b.WriteString("\n\n```sh" + examples + "\n```\n")
-	writeFlags(b, cmd)
 }
 
 // visitFlags visits the global flags only for the root command.
@@ -93,11 +95,35 @@ func leaves(cmd *cobra.Command) (all []*cobra.Command) {
 	return all
 }
 
-func writeFlags(b *strings.Builder, cmd *cobra.Command) {
-	var rows []string
+// writeSharedFlags lists once the flags that several subcommands have, and returns their rows.
+func writeSharedFlags(b *strings.Builder, top *cobra.Command) map[string][]string {
+	shared := map[string][]string{}
+	for _, cmd := range leaves(top) {
+		for _, row := range flagRows(cmd) {
+			shared[row] = append(shared[row], cmd.Name())
+		}
+	}
+	if maps.DeleteFunc(shared, func(_ string, names []string) bool { return len(names) == 1 }); len(shared) > 0 {
+		b.WriteString("\n|Flag|Description|For|\n|---|---|---|\n")
+	}
+	for _, row := range slices.Sorted(maps.Keys(shared)) {
+		names := strings.Join(shared[row], ", ")
+		if len(shared[row]) == len(leaves(top)) {
+			names = "all"
+		}
+		b.WriteString(row + names + "|\n")
+	}
+	return shared
+}
+
+func flagRows(cmd *cobra.Command) (rows []string) {
 	visitFlags(cmd, func(f *pflag.Flag) { rows = append(rows, flagRow(f)) })
+	slices.Sort(rows)
+	return rows
+}
+
+func writeFlags(b *strings.Builder, rows []string) {
 	if len(rows) > 0 {
-		slices.Sort(rows)
 		b.WriteString("\n|Flag|Description|\n|---|---|\n" + strings.Join(rows, "\n") + "\n")
 	}
 }

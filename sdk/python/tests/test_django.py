@@ -36,7 +36,7 @@ write(3)
 @wide
 @once_on("postgres", "mysql", "sqlite")
 def test_the_guides_insert_commits_only_with_an_atomic_block(db):
-    guide = (Path(__file__).parents[3] / "docs/start/python.md").read_text()
+    guide = (Path(__file__).parents[3] / "docs/reference/python.md").read_text()
     snippet = re.search(r"## Django\n.*?```python\n(.*?)```", guide, re.DOTALL)[1]
     backend, url = {"postgres": "postgresql", "sqlite": "sqlite3"}.get(db.server, db.server), db.url
     settings = {"ENGINE": f"django.db.backends.{backend}", "NAME": url.database, "HOST": url.host, "PORT": url.port}

@@ -160,7 +160,7 @@ def test_requests_keep_their_own_sessions_beside_a_running_consumer(db, service,
 @wide
 @once_on()
 def test_the_guides_service_keeps_its_index_equal_to_concurrently_changed_posts(db, monkeypatch):
-    guide = (Path(__file__).parents[3] / "docs/start/python.md").read_text()
+    guide = (Path(__file__).parents[3] / "docs/reference/python.md").read_text()
     monkeypatch.setenv("DATABASE_URL", db.url.render_as_string(hide_password=False))
     app = SimpleNamespace(__name__=__name__)
     exec(re.search(r"## Flask\n.*?```python\n(.*?)```", guide, re.DOTALL)[1], vars(app))

@@ -80,7 +80,6 @@ func (a *accounts) write() error {
 		b.WriteString(a.summary(s))
 	}
 	writeChains(&b, a.chains)
-	b.WriteString(accountTenants)
 	return os.WriteFile(reportFile, []byte(b.String()), 0o644) //nolint:gosec // a page of the documentation
 }
 
@@ -143,14 +142,4 @@ Other violations include wrong receipts, unsettled rows and attempts used during
 
 | Scenario | Variant | Cases | Events | Duplicates, read_committed | Duplicates, read_uncommitted | Lost | Out of order | Other violations | Slowest recovery |
 |---|---|--:|--:|--:|--:|--:|--:|--:|--:|
-`
-
-const accountTenants = `
-### Many outboxes in one process
-
-Three exactly-once relays discover ten outboxes, five PostgreSQL schemas and five MySQL databases, that use the same keys and row IDs.
-Relays are killed, frozen past the default 10 s session, restarted in turn and cut off from one database server; after each fault all three must share the lanes of every outbox again.
-The test fails if an event is lost, duplicated, out of order, rolled back yet published, in another tenant's topic or not marked SENT.
-
-    POSTRIDER_TEST_TIER=full go test ./relay/internal/tests/crash -count=1 -run TestTenants
 `

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
-	"reflect"
 	"regexp"
 	"strings"
 	"sync"
@@ -156,13 +155,5 @@ func TestManual_TablesHaveTheColumnsShown(t *testing.T) {
 			require.NotEmpty(t, created)
 			assert.Equal(t, created, shown, "%s on %s", table[1], dialect)
 		}
-	}
-}
-
-func TestManual_NamesEveryConsumerOption(t *testing.T) {
-	t.Parallel()
-	page := checkoutFile(t, "docs/reference/consumer.md")
-	for field := range reflect.TypeFor[consumer.Options]().Fields() {
-		assert.True(t, !field.IsExported() || strings.Contains(page, "`"+field.Name+"`"), "the reference lacks %s", field.Name)
 	}
 }

@@ -47,7 +47,7 @@ func TestSQLite_BeginImmediateAvoidsBusyErrors(t *testing.T) {
 	}
 	require.NoError(t, tx.Rollback())
 
-	page, err := os.ReadFile("../../../../docs/write/go.md")
+	page, err := os.ReadFile("../../../../docs/write/order.md")
 	require.NoError(t, err)
 	db := open(string(regexp.MustCompile("\\?_txlock=[^`]+").Find(page)))
 	r.start("run")

@@ -4,12 +4,16 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/outbox"
 )
 
 func manualPages(t *testing.T) map[string]string { return readFiles(t, "docs/*.md", "docs/*/*.md") }
@@ -46,7 +50,7 @@ func TestDocs_OnlyTheUpgradePageNamesReleases(t *testing.T) {
 
 func TestDocs_EveryPublicPackageIsListedAndHasAnExample(t *testing.T) {
 	t.Parallel()
-	page := manualPages(t)["docs/reference/packages.md"]
+	page := manualPages(t)["docs/reference/go.md"]
 	root := os.DirFS(repository())
 	for _, module := range []string{"outbox", "inbox", "schema", "payload", "relay"} {
 		require.NoError(t, fs.WalkDir(root, module, func(dir string, entry fs.DirEntry, err error) error {
@@ -63,5 +67,23 @@ func TestDocs_EveryPublicPackageIsListedAndHasAnExample(t *testing.T) {
 			}
 			return nil
 		}))
+	}
+}
+
+func TestDocs_GoReferenceListsExactlyTheOptions(t *testing.T) {
+	t.Parallel()
+	page := manualPages(t)["docs/reference/go.md"]
+	for heading, options := range map[string]reflect.Type{"Writer options": reflect.TypeFor[outbox.Options](), "Consumer options": reflect.TypeFor[consumer.Options]()} {
+		var fields, listed []string
+		for field := range options.Fields() {
+			if field.IsExported() {
+				fields = append(fields, "`"+field.Name+"`")
+			}
+		}
+		section := regexp.MustCompile("(?s)# " + heading + "\n.*?\n#").FindString(page)
+		for _, cell := range regexp.MustCompile("(?m)^\\| `[^|]+").FindAllString(section, -1) {
+			listed = append(listed, codeSpan.FindAllString(cell, -1)...)
+		}
+		assert.ElementsMatch(t, fields, listed, heading)
 	}
 }
