@@ -26,7 +26,7 @@ require (
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.2.1
 	github.com/postrider/postrider v0.0.0-20270106051725-0bde605f4455
-	github.com/postrider/postrider/payload v0.0.0-20270105171509-00b7e78f2c27
+	github.com/postrider/postrider/payload v0.0.0-20270106054636-bd3c91ce20c3
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
 	github.com/spf13/cobra v1.10.2

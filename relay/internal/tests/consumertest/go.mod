@@ -7,8 +7,8 @@ require (
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
-	github.com/postrider/postrider v0.0.0-20270105170554-a7c020a2f8d7
-	github.com/postrider/postrider/payload v0.0.0-20270105171509-00b7e78f2c27
+	github.com/postrider/postrider v0.0.0-20270106051725-0bde605f4455
+	github.com/postrider/postrider/payload v0.0.0-20270106054636-bd3c91ce20c3
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
