@@ -91,6 +91,7 @@ func (b *Broker) hook() {
 			stateRetention(req)
 		case *kmsg.FetchRequest:
 			limitByPartition(req)
+			declineSession(req)
 		}
 		return nil, nil, false
 	})
@@ -126,6 +127,14 @@ func limitByPartition(req *kmsg.FetchRequest) {
 		}
 	}
 	req.MaxBytes = math.MaxInt32
+}
+
+// declineSession makes every fetch a full one. If a session begins with topics' names and goes on with their ids, as Java's
+// can after a restart, kfake answers without the ids, and the consumer drops those records for good.
+func declineSession(req *kmsg.FetchRequest) {
+	if req.SessionEpoch == 0 {
+		req.SessionEpoch = -1
+	}
 }
 
 // gatedListener keeps clients waiting until the hook is in place.

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 )
 
 const firstSegment = "partitions/t-0/0.dat"
@@ -251,4 +252,27 @@ func FuzzTrimmingKeepsAValidPrefix(f *testing.F) {
 			}
 		}
 	})
+}
+
+// After a restart, Java's consumer may fetch by name until it has the topics' ids again. It drops records that come without an id.
+func TestBroker_ServesAConsumerThatChangesFromNamesToIDs(t *testing.T) {
+	t.Parallel()
+	r := start(t, t.TempDir())
+	r.begin(1)()
+	id, byName := r.cluster.TopicInfo("t").TopicID, kversion.Stable()
+	byName.SetMaxKeyVersion(int16(kmsg.Fetch), 12)
+	req, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	partition.PartitionMaxBytes, req.SessionEpoch = 1<<20, 0
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	resp, err := req.RequestWith(t.Context(), r.client(kgo.MaxVersions(byName)))
+	require.NoError(t, err)
+	if resp.SessionID != 0 { // In a session, a client leaves out the partitions whose offsets are unchanged.
+		req.SessionID, req.SessionEpoch, req.Topics = resp.SessionID, 1, nil
+	}
+
+	resp, err = req.RequestWith(t.Context(), r.client())
+	require.NoError(t, err)
+	require.Len(t, resp.Topics, 1)
+	require.Equal(t, id, resp.Topics[0].TopicID)
+	require.NotEmpty(t, resp.Topics[0].Partitions[0].RecordBatches)
 }
