@@ -98,6 +98,9 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 					}
 					c.advise("fix the cause, then free a key with: postrider inbox release --group GROUP --key %s --reason TEXT", key)
 				}
+				if blocked.Count(keys, blocked.Lost) > 0 {
+					c.advise("a release gives up lost events; to apply them while their topic still has them, see docs/consume/restores.md#lost-keys")
+				}
 				return err
 			})
 		},

@@ -169,8 +169,11 @@ func TestBlockedKey_ReleaseAfterItsRecordExpired(t *testing.T) {
 		r.drainLog()
 		c := r.consumeFrom(r)
 		c.awaitParked(3)
+		advice := func() string { _, stderr, _ := r.run("inbox", "blocked", "--group", r.name); return stderr }
+		require.NotContains(t, advice(), "#lost-keys")
 		r.expire(r.name+".dead", 1)
 		r.requireBlocked("lost", 2)
+		require.Contains(t, advice(), "docs/consume/restores.md#lost-keys")
 		release := []string{"inbox", "release", "--group", r.name, "--key", "k0", "--reason", "expired"}
 		require.Contains(t, r.ok(append(release, "--dry-run")...), "would replay 2 records of key k0 and give up on 1 lost event")
 		require.Contains(t, r.ok(append(release, "--yes")...), "2 records replayed, 1 lost event given up")
