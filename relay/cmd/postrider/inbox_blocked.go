@@ -92,14 +92,14 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 					c.talk("no blocked keys of group %s in this database", printable(f.group))
 					c.advise("%s", blocked.OtherClients)
 				} else if len(keys[0].Events) > 0 {
+					if blocked.Count(keys, blocked.Lost) > 0 {
+						c.advise("a release gives up lost events; to apply them while their topic still has them, see docs/consume/restores.md#lost-keys")
+					}
 					key := "KEY"
 					if f.key != "" {
 						key = shellquote.Word(f.key)
 					}
 					c.advise("fix the cause, then free a key with: postrider inbox release --group GROUP --key %s --reason TEXT", key)
-				}
-				if blocked.Count(keys, blocked.Lost) > 0 {
-					c.advise("a release gives up lost events; to apply them while their topic still has them, see docs/consume/restores.md#lost-keys")
 				}
 				return err
 			})

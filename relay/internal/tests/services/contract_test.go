@@ -65,6 +65,7 @@ var contract = []struct {
 	{name: "ReplayAppliesOnceAndDiscardNever", run: replayAndDiscard, short: true},
 	{name: "RewindRestoresLostEffectsAndLeavesDeadLettersToTheirReplay", run: rewindAfterRestore},
 	{name: "RestoredDatabaseCatchesUp", run: restoredDatabase, short: true},
+	{name: "KeyRepairedAfterTheBackupIsRecoveredInOrder", run: lostKey},
 	{name: "EffectsLostInAnOutageAreAppliedAgain", run: lossyOutage},
 	{name: "StrayMemberCostsOnlyADelay", run: strayMember, short: true},
 	{name: "NewPartitionSurvivesAStrayMemberAndARestore", run: newPartition, short: true},

@@ -45,10 +45,10 @@ func (w *world) atomically(statements ...string) {
 }
 
 // catchUp is settle for a group whose offsets do not show what this database has.
-func (w *world) catchUp() {
+func (w *world) catchUp(deadLetters ...string) {
 	w.t.Helper()
 	w.awaitBooked(len(w.expected))
-	w.settle()
+	w.settle(deadLetters...)
 }
 
 // expire has Kafka delete all that the topic holds.
@@ -79,6 +79,39 @@ func restoredDatabase(w *world) {
 	w.catchUp()
 	w.load(8)
 	w.settle()
+}
+
+// lostKey follows "Lost keys" in docs/consume/restores.md, for a key that was repaired twice after the backup.
+func lostKey(w *world) {
+	w.setUp()
+	replica := w.start(next)
+	first := w.doom()
+	dead := []string{first.id + " permanent"}
+	w.settle(dead...)
+	restore := w.backUp()
+	repair := func(failed event) {
+		w.heal()
+		w.replayAll()
+		w.expect(failed)
+		w.catchUp(dead...)
+		w.expect(w.write(w.event("ItemUpdated", first.key), w.event("ItemUpdated", first.key))...)
+		w.settle(dead...)
+	}
+	repair(first)
+	second := w.write(w.failing("permanent", w.event("ItemUpdated", first.key))...)[0]
+	dead = append(dead, second.id+" permanent")
+	w.settle(dead...)
+	repair(second)
+	replica.end(syscall.SIGTERM)
+	restore()
+	require.Contains(w.t, w.postrider("inbox", "blocked", "--group", w.name), "lost")
+
+	w.exec("DELETE FROM inbox_parked")
+	starts, err := w.admin.ListStartOffsets(w.t.Context(), w.name)
+	require.NoError(w.t, err)
+	require.NoError(w.t, w.admin.CommitAllOffsets(w.t.Context(), w.name, starts.Offsets()))
+	w.start(next)
+	w.catchUp(dead...)
 }
 
 // The waiting event keeps the position still, so only the outage shows that later effects may be gone.

@@ -48,7 +48,7 @@ func replayAndDiscard(w *world) {
 	require.Zero(w.t, w.count("inbox_parked"))
 }
 
-// rewindAfterRestore follows "Rewinding a group" in docs/consume/inbox.md, over a period that has dead letters.
+// rewindAfterRestore rewinds a group over a period that has dead letters and a discard.
 func rewindAfterRestore(w *world) {
 	w.setUp()
 	replica := w.start(next)

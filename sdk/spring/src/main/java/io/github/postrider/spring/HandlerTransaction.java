@@ -57,8 +57,8 @@ final class HandlerTransaction {
         TransactionManager manager = dataSource == null ? null : managerOf(asked, type, beans);
         Assert.state(manager == null || TransactionManagers.joins(manager, dataSource, beans),
                 () -> name + " is @Transactional with another manager than the inbox's, so its changes would commit "
-                        + "apart, and could be applied twice; remove the annotation, or name the manager of the "
-                        + "primary DataSource");
+                        + "apart, and could be applied twice; name the manager of the primary DataSource, or move "
+                        + "that work with its annotation to another bean, and make it safe to repeat");
         return asked;
     }
 
