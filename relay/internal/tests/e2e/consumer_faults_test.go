@@ -208,7 +208,7 @@ var consumerStalls = map[string]func(r *rig) (c *faultedConsumer, reason string,
 	},
 	"revoked privilege": func(r *rig) (*faultedConsumer, string, func()) {
 		account := r.unprivilegedUser()
-		for _, table := range []string{"counters", "inbox_events", "inbox_parked", "inbox_horizon"} {
+		for _, table := range []string{"counters", "inbox_events", "inbox_parked", "inbox_horizon", "inbox_watermarks"} {
 			r.grant("SELECT, INSERT, UPDATE, DELETE", table, account)
 		}
 		c := r.startCounting(r.isPostgres())
