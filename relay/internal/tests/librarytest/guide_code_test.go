@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
+var omission = regexp.MustCompile("// \\.\\.\\.\n|\n\n")
 
 func readFiles(t *testing.T, patterns ...string) map[string]string {
 	root, files := os.DirFS(repository()), map[string]string{}
@@ -29,49 +29,37 @@ func readFiles(t *testing.T, patterns ...string) map[string]string {
 
 func squeeze(code string) string { return strings.Join(strings.Fields(code), " ") }
 
-// A block may leave out lines, such as the check of an error, by writing "// ..." in their place.
-func TestDocs_GoBlocksAreCopiesOfCodeThatTestsCompile(t *testing.T) {
-	t.Parallel()
-	var compiled string
-	for _, code := range readFiles(t, "examples/quickstart/*.go", "examples/service/*.go", "examples/orms/*.go", "relay/internal/tests/consumertest/reminder_test.go") {
-		compiled += squeeze(code) + "\n"
-	}
-	blocks := 0
-	for page, text := range readFiles(t, "README*.md", "docs/*.md", "docs/*/*.md") {
-		for _, block := range goBlock.FindAllStringSubmatch(text, -1) {
-			blocks++
-			for _, part := range regexp.MustCompile("// \\.\\.\\.\n|\n\n").Split(block[1], -1) {
-				assert.True(t, strings.Contains(compiled, squeeze(part)), "%s: add this to examples/service/snippets_test.go:\n%s", page, part)
-			}
-		}
-	}
-	require.Positive(t, blocks)
-}
-
-// The guides, the references and the page on SQL have tests that run their blocks as they stand.
-func TestDocs_PythonAndJavaBlocksAreCopiesOfCodeThatTestsRun(t *testing.T) {
+// A block may leave out lines between its paragraphs, or by writing "// ..." in their place. The Python and Java blocks of
+// the other pages have tests that run them as they stand.
+func TestDocs_BlocksAreCopiesOfTestedCode(t *testing.T) {
 	t.Parallel()
 	const avro = "relay/internal/tests/services/testdata/"
-	pages := readFiles(t, "README*.md", "docs/write/*.md", "docs/consume/*.md")
-	delete(pages, "docs/write/other-languages.md")
-	for language, sources := range map[string][]string{
-		"python": {"sdk/python/tests/test_manual.py", avro + "python/avro_reader.py"},
-		"java":   {"sdk/spring/src/test/java/manual/*.java", avro + "spring/avro/AvroDecoder.java"},
+	all, shared := readFiles(t, "README*.md", "docs/*.md", "docs/*/*.md"), readFiles(t, "README*.md", "docs/write/*.md", "docs/consume/*.md")
+	delete(shared, "docs/write/other-languages.md")
+	for language, c := range map[string]struct {
+		pages   map[string]string
+		sources []string
+	}{
+		"go": {all, []string{
+			"examples/service/*.go", "examples/quickstart/*.go", "examples/orms/*.go", "relay/internal/tests/consumertest/reminder_test.go",
+		}},
+		"python": {shared, []string{"sdk/python/tests/test_manual.py", avro + "python/avro_reader.py"}},
+		"java":   {shared, []string{"sdk/spring/src/test/java/manual/*.java", avro + "spring/avro/AvroDecoder.java"}},
 	} {
-		var run string
-		for _, code := range readFiles(t, sources...) {
-			run += squeeze(code) + "\n"
+		var tested string
+		for _, code := range readFiles(t, c.sources...) {
+			tested += squeeze(code) + "\n"
 		}
 		parts := 0
-		for page, text := range pages {
+		for page, text := range c.pages {
 			for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(text, -1) {
-				for part := range strings.SplitSeq(block[1], "\n\n") {
+				for _, part := range omission.Split(block[1], -1) {
 					parts++
-					assert.True(t, strings.Contains(run, squeeze(part)), "%s: add this to %s:\n%s", page, sources[0], part)
+					assert.True(t, strings.Contains(tested, squeeze(part)), "%s: add this to %s:\n%s", page, c.sources[0], part)
 				}
 			}
 		}
-		require.Positive(t, parts)
+		require.Positive(t, parts, language)
 	}
 }
 
