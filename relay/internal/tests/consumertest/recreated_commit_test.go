@@ -22,13 +22,14 @@ import (
 	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 )
 
-// commitGate delays a consumer's offset commits on their way to the broker, from when it is shut until open is closed.
-type commitGate struct {
+// requestGate delays a consumer's requests of one kind on their way to the broker, from when it is shut until open is closed.
+type requestGate struct {
+	kind          kmsg.Key
 	shut, holding atomic.Bool
 	open          chan struct{}
 }
 
-func (g *commitGate) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (g *requestGate) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
@@ -38,12 +39,12 @@ func (g *commitGate) dial(ctx context.Context, network, address string) (net.Con
 
 type gatedConn struct {
 	net.Conn
-	gate *commitGate
+	gate *requestGate
 }
 
 // Write relies on the client writing each request at once. A request starts with its length and its key.
 func (c gatedConn) Write(request []byte) (int, error) {
-	if c.gate.shut.Load() && kmsg.Key(binary.BigEndian.Uint16(request[4:])) == kmsg.OffsetCommit {
+	if c.gate.shut.Load() && kmsg.Key(binary.BigEndian.Uint16(request[4:])) == c.gate.kind {
 		c.gate.holding.Store(true)
 		<-c.gate.open
 	}
@@ -59,7 +60,7 @@ func commitsByName() kgo.Opt {
 
 // requireNoSkipAfterLateCommit recreates the topic while a commit is on its way, and expects all events of both topics.
 func (w *world) requireNoSkipAfterLateCommit(options []kgo.Opt, afterRecreation func()) {
-	gate := &commitGate{open: make(chan struct{})}
+	gate := &requestGate{kind: kmsg.OffsetCommit, open: make(chan struct{})}
 	open := sync.OnceFunc(func() { close(gate.open) })
 	defer open()
 	r := w.start(func(o *consumer.Options) { o.Kafka = append(append(o.Kafka, options...), kgo.Dialer(gate.dial)) })
