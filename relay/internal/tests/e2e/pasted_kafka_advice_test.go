@@ -90,7 +90,7 @@ func TestPastedAdvice_RunsInKafkasOwnTools(t *testing.T) {
 		})
 	})
 	run("consumer", func(t *testing.T, r *rig) {
-		c := consumer.New(consumer.Options{Group: r.name, Topics: []string{r.name}, DB: r.db, Dialect: dialectOfRig(r),
+		c := consumer.New(consumer.Options{Group: r.name, Topics: []string{r.name + "_new"}, DB: r.db, Dialect: dialectOfRig(r),
 			Kafka: []kgo.Opt{kgo.SeedBrokers(strings.Split(r.brokers, ",")...)}, Logger: slog.New(slog.DiscardHandler),
 			Handler: func(context.Context, *sql.Tx, consumer.Event) error { return nil }})
 		var running sync.WaitGroup
