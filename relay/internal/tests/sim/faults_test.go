@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/relay/internal/kafka/progress"
 )
 
 // fateOf draws what the network does to a request.
@@ -95,11 +97,12 @@ func (w *world) plant() {
 	}
 }
 
-// largestNote is the length of the longest metadata in the request.
+// largestNote is the length of the request's longest metadata with inline progress. The other fields always fit,
+// however long a relay's names are.
 func largestNote(req *kmsg.TxnOffsetCommitRequest) (n int) {
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			if p.Metadata != nil {
+			if p.Metadata != nil && len(progress.ParseMetadata(*p.Metadata).Inline) > 0 {
 				n = max(n, len(*p.Metadata))
 			}
 		}
