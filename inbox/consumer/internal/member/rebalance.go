@@ -113,7 +113,12 @@ func (m *Member) quiesce(leaving []*Partition, timeout time.Duration) {
 	all.Wait()
 }
 
+// forget voids what the partitions have not saved. A round may still wait for its connection, and Distrust would no
+// longer reach them.
 func (m *Member) forget(leaving []*Partition) {
+	for _, p := range leaving {
+		p.locked(p.hold)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range leaving {

@@ -37,6 +37,7 @@ type history struct {
 type replica struct {
 	link *link
 	base *base
+	db   *sql.DB
 	stop context.CancelFunc
 	done chan struct{}
 	err  error
@@ -72,10 +73,10 @@ func (h *history) launch(dsn string) *replica {
 		}
 		return nil
 	}}
-	db := sql.OpenDB(r.base)
-	db.SetMaxOpenConns(h.pool)
+	r.db = sql.OpenDB(r.base)
+	r.db.SetMaxOpenConns(h.pool)
 	c := consumer.New(consumer.Options{
-		Group: group, Topics: []string{topic}, DB: db, Dialect: outbox.SQLite, Batch: h.batch, Concurrency: h.concurrent, OnFailure: h.policy,
+		Group: group, Topics: []string{topic}, DB: r.db, Dialect: outbox.SQLite, Batch: h.batch, Concurrency: h.concurrent, OnFailure: h.policy,
 		Kafka: []kgo.Opt{
 			kgo.SeedBrokers(seedAddress), kgo.Dialer(r.link.dial), kgo.DisableClientMetrics(), kgo.FetchMaxBytes(1 << 10),
 			kgo.SessionTimeout(h.session), kgo.HeartbeatInterval(h.session / 3), kgo.MetadataMinAge(100 * time.Millisecond),
@@ -96,7 +97,7 @@ func (h *history) launch(dsn string) *replica {
 	go func() {
 		defer close(r.done)
 		r.err = c.Run(ctx)
-		_ = db.Close()
+		_ = r.db.Close()
 	}()
 	return r
 }

@@ -79,6 +79,7 @@ var positionBugs = []planted{
 	{"position: a lower row goes unnoticed", []change{{positionFile, "case row < max(c.From, c.To):", "case row < position.None:"}}},
 	{"position: an idle member does not look", []change{{saveFile, "_, takesPart := p.claim(); return takesPart", "c, takesPart := p.claim(); return takesPart && (c.To != c.From || c.To < 0 || c.log != nil)"}}},
 	{"position: an outage is forgotten", []change{{"positions.go", "\t\ta.member.Distrust()\n", ""}}},
+	{"position: a former owner saves", []change{{"internal/member/rebalance.go", "\t\tp.locked(p.hold)\n", "\t\t_ = p\n"}}},
 	{"position: a lock counts as an outage", []change{{"positions.go", "result.Unanswered()", "result.Err != nil"}}},
 	{"position: a missing row stays missing", []change{{saveFile, "c.To > c.From && c.From == position.None {", "c.To > c.From && c.From == position.None && !p.standing.started {"}}},
 	{"position: no round before a stop", []change{{"internal/member/leave.go", "\tm.saveLast(context.Background(), all)\n", ""}}},

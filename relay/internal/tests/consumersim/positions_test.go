@@ -138,6 +138,27 @@ var episodes = map[string]func(*history){
 		h.restore()
 		zombie.base.cut() // No connection survives a restore.
 	},
+	"a restore while a former owner's round waits for a connection": func(h *history) {
+		h.backUp()
+		h.locked.Store(true) // What is finished now stays unsaved.
+		h.traffic()
+		h.awaitEffects()
+		former := h.replicas[0]
+		h.replicas = h.replicas[1:]
+		defer func() { former.stop(); <-former.done }()
+		former.db.SetMaxOpenConns(1)
+		conn, err := former.db.Conn(context.Background())
+		require.NoError(h.t, err)
+		h.locked.Store(false)
+		time.Sleep(1100 * time.Millisecond)
+		former.link.kill()
+		h.up()
+		h.await("the next owner has committed", func() bool { return h.committedIs(h.logEnds()) })
+		h.halt()
+		h.restore()
+		require.NoError(h.t, conn.Close())
+		time.Sleep(time.Second)
+	},
 	"a lock on the positions": func(h *history) {
 		before, attempts := h.groupOffsets(), h.attempts.Load()-int64(h.written)
 		h.locked.Store(true)

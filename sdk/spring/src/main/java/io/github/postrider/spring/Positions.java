@@ -102,7 +102,10 @@ final class Positions {
     }
 
     void remove(TopicPartition partition) {
-        tracks.remove(partition);
+        Track track = tracks.remove(partition);
+        if (track != null) { // A round may still wait for its connection, and onOutage would no longer reach this.
+            track.hold("it was given up");
+        }
         unanswered.remove(partition);
         gaps.close(partition);
     }

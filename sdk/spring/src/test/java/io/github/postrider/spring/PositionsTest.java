@@ -9,6 +9,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
@@ -268,6 +269,51 @@ class PositionsTest extends OnKafka {
             });
         }
         assertThat(offset(0).metadata()).contains(kept).hasSizeLessThanOrEqualTo(limit);
+    }
+
+    /** The wait can outlast a failover, of which a partition that has been given up would not hear. */
+    @ParameterizedTest
+    @CsvSource({"false, 2", "true, 1"})
+    @Tag("wide")
+    void roundThatWaitedForItsConnectionSavesOnlyWhatIsStillOwned(boolean lost, long saved) throws Exception {
+        send(0, "a");
+        start(List.of());
+        await(() -> committed(0) == 2);
+        consumer.stop();
+        execute("UPDATE inbox_watermarks SET version = 1" + FIRST); // Only the marker is left to finish.
+        var gate = new ReentrantLock();
+        var proxies = new ProxyFactory(DataSource.class, (MethodInterceptor) call -> {
+            gate.lock();
+            gate.unlock();
+            return service.bean(DataSource.class).getConnection();
+        });
+        var properties = service.bean(Groups.class).topLevel().settings;
+        var kafka = KafkaSettings.of(service.context(), properties);
+        var client = new KafkaConsumer<byte[], byte[]>(kafka.consumer());
+        var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
+        var intake = new Intake(client, properties.replayTopic(), backlog, false);
+        var parked = new Parked(topic, properties.onFailure(), null);
+        try (var logs = new Logs(Admin.create(kafka.observer()), topic);
+                var rounds = new Rounds((DataSource) proxies.getProxy(), properties)) {
+            var positions = new Positions(properties, intake, backlog, parked, logs, rounds, new Gaps(topic));
+            try (var member = new Member(client, properties, backlog, parked, intake, positions, Duration.ofDays(1),
+                    new Latest(0))) {
+                await(() -> {
+                    member.step();
+                    return positions.track(partition(0)) != null && positions.mayFetch(partition(0))
+                            && intake.finished(partition(0)) == 2;
+                });
+                rounds.checkGrants().join(); // It runs after any round that has begun.
+                gate.lock();
+                positions.lastRound(List.of(partition(0)), Duration.ofMillis(100));
+                if (lost) {
+                    member.onPartitionsLost(List.of(partition(0)));
+                }
+                gate.unlock();
+                rounds.checkGrants().join();
+                assertThat(row()).isEqualTo(saved);
+            }
+        }
     }
 
     @SuppressWarnings("unchecked")
