@@ -90,7 +90,9 @@ func (w *world) checkAcrossPartitions(ledger map[string]*entry, committed []*kgo
 			for n <= w.partitions+maxGrowth && javaPartition(r, n) != r.Partition {
 				n++
 			}
-			if counts[r.Topic] = n; n > w.partitions+maxGrowth && (i == 0 || records[i-1].Timestamp.Before(r.Timestamp)) {
+			if n <= w.partitions+maxGrowth {
+				counts[r.Topic] = n
+			} else if i == 0 || records[i-1].Timestamp.Before(r.Timestamp) { // Those of one instant have no known order.
 				w.fail("P3: key %s has moved back with event %s: %s", key, e.ID, at(r))
 			}
 		}
