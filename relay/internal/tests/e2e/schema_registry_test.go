@@ -75,7 +75,7 @@ func TestSchemaRegistryFramesPayloadsAndOutlastsAnOutage(t *testing.T) {
 			id, err := registry.RegisterSchema(t.Context(), r.name+"-value", schemas[c.format], -1, -1)
 			require.NoError(t, err)
 			r.set("record.value.format", c.format)
-			r.ownTable()
+			r.ok("schema", "apply", "--payload=bytes") // A framed payload is no text.
 			if c.afterSend == "leave" {
 				r.set("relay.source", "tail")
 				r.set("relay.after_send", "leave")
