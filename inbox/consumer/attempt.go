@@ -48,7 +48,7 @@ func (a *applier) attempt(b batch, severalKeys bool) failure.Attempt {
 		}
 		return t.run(ctx)
 	})
-	if result.Err != nil && !t.handled {
+	if result.Err != nil && !t.handled && !errors.Is(result.Err, errNoPipeline) { // That one has not asked the database.
 		a.noticeOutage(b[0].from.Ctx, result)
 	}
 	return result
