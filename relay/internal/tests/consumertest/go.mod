@@ -7,8 +7,8 @@ require (
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
-	github.com/postrider/postrider v0.0.0-20270106104659-8d7d97540365
-	github.com/postrider/postrider/payload v0.0.0-20270106104806-46f5d00ac6c2
+	github.com/postrider/postrider v0.0.0-20270106111218-717e18113e6c
+	github.com/postrider/postrider/payload v0.0.0-20270106111220-7c64ea9930fc
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
