@@ -93,11 +93,13 @@ stop() {
 crash() {
     local pid pids
     pid=$(running "$1") || return 0
-    # The parent first, and its workers are looked for when it is gone: one that it started meanwhile would wait for
-    # ever for locks that the others held.
-    kill -s KILL "$pid" 2>/dev/null || true
+    # No worker may see its parent die: PostgreSQL's would then show commits that the standby lacks.
+    kill -s STOP "$pid" 2>/dev/null || true
+    mapfile -t pids < <(holders "$INSTANCE_DIR/$1/data" | grep -vx "$pid")
+    kill -s KILL "${pids[@]}" "$pid" 2>/dev/null || true
     wait_until_gone 10 "$pid" ||
         die "$1 (pid $pid) survives SIGKILL: see its state with ps"
+    # A worker that it started meanwhile would wait for ever for locks that the others held.
     mapfile -t pids < <(holders "$INSTANCE_DIR/$1/data")
     kill -s KILL "${pids[@]}" 2>/dev/null || true
     wait_until_gone 10 "${pids[@]}" ||
