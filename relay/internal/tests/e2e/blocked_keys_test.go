@@ -192,6 +192,25 @@ func TestBlockedKey_ReleaseWithoutTheTopic(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onPostgres)
 	r.ownTable()
+	r.insert(2, 1)
+	r.drainLog()
+	c := r.consumeFrom(r)
+	c.awaitParked(2)
+	c.stop() // It would create the topic again.
+	_, err := r.admin.DeleteTopics(t.Context(), r.name+".dead")
+	require.NoError(t, err)
+	r.await("the deletion", func() bool { return r.blockedKeys()[0].State == "lost" })
+	_, said, code := r.run("inbox", "release", "--group", r.name, "--key", "k0", "--reason", "topic deleted", "--yes")
+	require.Zero(t, code)
+	require.Contains(t, said, r.name+".dead does not exist")
+	require.Empty(t, r.blockedKeys())
+}
+
+func TestBlockedKey_ReleaseAfterTheTopicIsCreatedAgain(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.ownTable()
 	r.start("run")
 	r.insert(2, 1)
 	c := r.consumeFrom(r)
@@ -200,10 +219,8 @@ func TestBlockedKey_ReleaseWithoutTheTopic(t *testing.T) {
 	require.NoError(t, err)
 	r.await("the deletion", func() bool { return r.blockedKeys()[0].State == "lost" })
 	r.insert(1, 1)
-	r.await("the refused record", func() bool { return strings.Contains(c.log.String(), "cannot forward") })
-	_, said, code := r.run("inbox", "release", "--group", r.name, "--key", "k0", "--reason", "topic deleted", "--yes")
-	require.Zero(t, code)
-	require.Contains(t, said, r.name+".dead does not exist")
+	c.awaitParked(3)
+	require.Contains(t, r.ok("inbox", "release", "--group", r.name, "--key", "k0", "--reason", "topic deleted", "--yes"), "2 lost events")
 	r.awaitEffects(idHistory{"k0": {"e3"}})
 }
 
