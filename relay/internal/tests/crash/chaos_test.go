@@ -126,11 +126,14 @@ func torment(t *testing.T, s *servers, c chaosRun, seed uint64, long time.Durati
 		r.kafka.usual.Store(int64(chaosDistance))
 	}
 	// Each relay reaches the database at an address of its own. One that Kafka does not know yet would look like a copy's
-	// once the server has restarted. A relay is ready before it has recorded its address, so wait until it is relaying.
+	// once the server has restarted. A relay with lanes is only sure to have recorded its address once it has joined the group.
 	for i, r := range w.relays {
+		recorded := func() bool { return r.said("relaying") > 0 }
+		if c.claim == event.ClaimLanes {
+			recorded = func() bool { return r.said("lanes assigned")+r.said("standing by") > 0 }
+		}
 		if r.start(t); i == 0 || c.claim != event.ClaimSingle {
-			eventually(t, time.Minute, func() bool { return r.said("relaying") > 0 },
-				func() string { return r.name + " is not relaying:\n" + r.tail(10) })
+			eventually(t, time.Minute, recorded, func() string { return r.name + " has not recorded its address:\n" + r.tail(10) })
 		}
 	}
 	if c.claim == event.ClaimLanes && !c.standbys {
