@@ -135,8 +135,7 @@ func growingTopic(w *world) {
 	w.load(partitions)
 	w.settle(dead...)
 	w.throughout(6*time.Second, w.requireLedger) // Members reload the parked keys every five seconds.
-	_, err := w.admin.UpdatePartitions(w.t.Context(), partitions+1, w.name)
-	require.NoError(w.t, err)
+	w.addPartition()
 	client := kafkatest.Client(w.t, w.brokers, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for _, key := range keys {
 		e := w.event("ItemDeleted", key)

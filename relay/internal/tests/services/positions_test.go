@@ -141,6 +141,16 @@ func (w *world) otherDatabase() *world {
 	return other
 }
 
+// addPartition waits for the broker, which learns of a partition after the controller has confirmed it.
+func (w *world) addPartition() {
+	_, err := w.admin.UpdatePartitions(w.t.Context(), partitions+1, w.name)
+	require.NoError(w.t, err)
+	w.await("the new partition to have a leader", func() bool {
+		ends, err := w.admin.ListEndOffsets(w.t.Context(), w.name)
+		return err == nil && ends.Error() == nil && len(ends[w.name]) == partitions+1
+	})
+}
+
 // The database has no position for the new partition, just as after its tables were emptied.
 func newPartition(w *world) {
 	w.setUp()
@@ -149,8 +159,7 @@ func newPartition(w *world) {
 	w.settle()
 	restore := w.backUp()
 	replica.end(syscall.SIGTERM)
-	_, err := w.admin.UpdatePartitions(w.t.Context(), partitions+1, w.name)
-	require.NoError(w.t, err)
+	w.addPartition()
 	client := kafkatest.Client(w.t, w.brokers, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for range 3 {
 		e := w.event("OrderCreated", "newcomer")
