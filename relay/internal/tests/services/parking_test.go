@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 )
 
 func (w *world) replayAll() string {
@@ -135,7 +136,7 @@ func growingTopic(w *world) {
 	w.load(partitions)
 	w.settle(dead...)
 	w.throughout(6*time.Second, w.requireLedger) // Members reload the parked keys every five seconds.
-	w.addPartition()
+	testtopic.Grow(w.t, w.admin, w.name, partitions+1)
 	client := kafkatest.Client(w.t, w.brokers, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for _, key := range keys {
 		e := w.event("ItemDeleted", key)

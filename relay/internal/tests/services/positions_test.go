@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 )
 
 // severalRounds is long enough for a consumer to save, read and commit its positions.
@@ -141,16 +142,6 @@ func (w *world) otherDatabase() *world {
 	return other
 }
 
-// addPartition waits for the broker, which learns of a partition after the controller has confirmed it.
-func (w *world) addPartition() {
-	_, err := w.admin.UpdatePartitions(w.t.Context(), partitions+1, w.name)
-	require.NoError(w.t, err)
-	w.await("the new partition to have a leader", func() bool {
-		ends, err := w.admin.ListEndOffsets(w.t.Context(), w.name)
-		return err == nil && ends.Error() == nil && len(ends[w.name]) == partitions+1
-	})
-}
-
 // The database has no position for the new partition, just as after its tables were emptied.
 func newPartition(w *world) {
 	w.setUp()
@@ -159,7 +150,7 @@ func newPartition(w *world) {
 	w.settle()
 	restore := w.backUp()
 	replica.end(syscall.SIGTERM)
-	w.addPartition()
+	testtopic.Grow(w.t, w.admin, w.name, partitions+1)
 	client := kafkatest.Client(w.t, w.brokers, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for range 3 {
 		e := w.event("OrderCreated", "newcomer")
