@@ -156,6 +156,9 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := s.checkForgottenRules(); err != nil {
+		return err
+	}
 	if problems := encoder.FileProblems([]*config.Loaded{s.loaded}); len(problems) > 0 {
 		return problems
 	}
