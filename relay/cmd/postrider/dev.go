@@ -79,7 +79,7 @@ func (c *cli) dev(ctx context.Context, o dev.Options, yes bool) error {
 		return err
 	}
 	if o.Source.File != c.config.file && !o.NoRelay {
-		c.talk("postrider: dev ignores POSTRIDER_CONFIG; to use that file's mapping and routes, pass it with -c")
+		c.talk("postrider: dev ignores POSTRIDER_CONFIG; to use that file's mapping, routes and field rules, pass it with -c")
 	}
 	o.Source.File = c.config.file
 	// The commands that errors suggest must not carry the user's file, which may be production's.

@@ -48,17 +48,6 @@ func (n *node) namesDatabaseUser() bool {
 	return err == nil && u.User.Username() != ""
 }
 
-// HasFieldRules reports whether a file that postrider dev wrote has any. It needs none of the files that they refer to.
-func HasFieldRules(file []byte) bool {
-	root := &node{kind: kindMapping}
-	loadFile(root, "", file)
-	if section := root.get("protect"); section != nil {
-		rules := section.get("rules")
-		return rules != nil && len(rules.items) > 0
-	}
-	return false
-}
-
 // RecordSettings returns as YAML those settings of the file and the flags that shape the records, and the flags' log settings.
 // It also returns the names of the other keys. They are removed before they are decoded, because a production file refers to
 // secrets and files that a developer does not have.

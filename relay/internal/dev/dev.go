@@ -165,6 +165,9 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	if err := s.takeDatabase(ctx); err != nil {
 		return err
 	}
+	if err := s.markRules(); err != nil {
+		return err
+	}
 	// This comes last, so that the file never leads to a database that was refused.
 	s.at.ConfigFile = s.dir.file(ConfigFile)
 	return s.dir.write(ConfigFile, text)

@@ -23,6 +23,7 @@ const (
 	identityFile = "dev.json"
 	lockFile     = "dev.lock"
 	historyFile  = "databases.json"
+	rulesMarker  = "had-field-rules"
 	lastSentFile = "last-sent" // Only 0.6.0 writes it.
 	brokerDir    = "kafka"
 

@@ -1,11 +1,8 @@
 package dev
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -13,7 +10,6 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/dev/broker"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -61,23 +57,6 @@ func (s *session) configure(console string) (string, error) {
 	s.loaded.Relay.ShutdownTimeout = 5 * time.Second
 	s.at.Config, s.at.Database = store.NewTarget(&s.loaded.Config), withoutSecrets(s.loaded.DatabaseURL())
 	return text, nil
-}
-
-// checkForgottenRules refuses a start that would publish in clear what the last one protected. Whoever passes a file
-// has chosen its rules, even if there are none.
-func (s *session) checkForgottenRules() error {
-	if s.Source.File != "" || len(s.loaded.Protect.Rules) > 0 {
-		return nil
-	}
-	last, err := os.ReadFile(s.dir.file(ConfigFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return s.dir.unusable(err)
-	}
-	if !config.HasFieldRules(last) {
-		return nil
-	}
-	return s.dir.refusal(event.SetupUsage, "had field rules at its last start, and this start would publish those fields in clear",
-		"pass the file with the rules again with -c\nor delete "+s.dir.file(ConfigFile)+" to start without them")
 }
 
 // databaseURL makes a SQLite path absolute, because other commands may run in another directory.

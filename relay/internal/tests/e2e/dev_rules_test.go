@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tests/testport"
 )
 
 const maskEmail = `[{event_type: "*", mask: [email]}]`
@@ -35,7 +37,9 @@ func TestDev_DoesNotDropTheFieldRulesOfItsLastStart(t *testing.T) {
 			d := r.startDev(args...)
 			d.interrupt()
 			d.insertEmail("e1")
-			require.Regexp(t, "had field rules(?s:.*)-c(?s:.*)delete .*postrider.yaml", r.refusedDev(2))
+			require.Regexp(t, "had field rules(?s:.*)-c(?s:.*)delete .*had-field-rules", r.refusedDev(2))
+			r.startDev("--no-relay").interrupt()
+			r.refusedDev(6, "-c", r.saveFile("other.yaml", "topic: other"), "--database-url", "postgres://"+testport.Reserve(t).String()+"/shop")
 			require.Contains(t, r.refusedDev(2, "--set", "log.level=info"), "had field rules")
 			require.Equal(t, []string{`{"email":"***"}`}, r.startDev(args...).payloads())
 		})
@@ -49,7 +53,7 @@ func TestDev_StartsWithoutFieldRulesIfNoneAreForgotten(t *testing.T) {
 		deleted       bool
 	}{
 		"the rules are removed from the file": {before: "protect: {rules: " + maskEmail + "}", after: "topic: Order-events"},
-		"its own file is deleted":             {before: "protect: {rules: " + maskEmail + "}", deleted: true},
+		"the marker is deleted":               {before: "protect: {rules: " + maskEmail + "}", deleted: true},
 		"the file had no rules":               {before: "topic: other"},
 		"the file had an empty list":          {before: "protect: {rules: []}"},
 	} {
@@ -58,13 +62,12 @@ func TestDev_StartsWithoutFieldRulesIfNoneAreForgotten(t *testing.T) {
 			r := newRig(t, onSQLite)
 			r.startDev("-c", r.saveFile("mine.yaml", c.before)).interrupt()
 			if c.deleted {
-				require.NoError(t, os.Remove(filepath.Join(r.dir, ".postrider/postrider.yaml")))
+				require.NoError(t, os.Remove(filepath.Join(r.dir, ".postrider/had-field-rules")))
 			}
-			var args []string
 			if c.after != "" {
-				args = []string{"-c", r.saveFile("mine.yaml", c.after)}
+				r.startDev("-c", r.saveFile("mine.yaml", c.after)).interrupt()
 			}
-			d := r.startDev(args...)
+			d := r.startDev()
 			d.insertEmail("e1")
 			require.Equal(t, []string{`{"email":"ada@example.com"}`}, d.payloads())
 		})
