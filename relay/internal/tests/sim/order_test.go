@@ -5,9 +5,12 @@ package sim
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -78,7 +81,6 @@ func (w *world) checkAcrossPartitions(ledger map[string]*entry, committed []*kgo
 		slices.SortStableFunc(records, func(a, b *kgo.Record) int {
 			return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(ledger[eventID(a)].counter, ledger[eventID(b)].counter))
 		})
-		counts := map[string]int32{} // by topic, the fewest partitions that explain the key's records so far
 		for i, r := range records {
 			e := ledger[eventID(r)]
 			if j := slices.IndexFunc(records[:i], func(before *kgo.Record) bool {
@@ -86,17 +88,43 @@ func (w *world) checkAcrossPartitions(ledger map[string]*entry, committed []*kgo
 			}); j >= 0 {
 				w.fail("P3: event %s of key %s is sent after %s: %s", e.ID, key, eventID(records[j]), at(r))
 			}
-			n := max(counts[r.Topic], w.partitions)
-			for n <= w.partitions+maxGrowth && javaPartition(r, n) != r.Partition {
-				n++
-			}
-			if n <= w.partitions+maxGrowth {
-				counts[r.Topic] = n
-			} else if i == 0 || records[i-1].Timestamp.Before(r.Timestamp) { // Those of one instant have no known order.
-				w.fail("P3: key %s has moved back with event %s: %s", key, e.ID, at(r))
-			}
+		}
+		for _, r := range movedBack(records, w.partitions) {
+			w.fail("P3: key %s has moved back with event %s: %s", key, eventID(r), at(r))
 		}
 	}
+}
+
+// movedBack returns those of a key's records, sorted by time, that only fewer partitions than before can explain.
+// Records of one instant have no known order, so each is judged by the earlier instants alone.
+func movedBack(records []*kgo.Record, partitions int32) (moved []*kgo.Record) {
+	counts := map[string]int32{} // by topic, the fewest partitions that explain the records so far
+	var earlier map[string]int32
+	for i, r := range records {
+		if i > 0 && records[i-1].Timestamp.Before(r.Timestamp) {
+			earlier = maps.Clone(counts)
+		}
+		n := max(earlier[r.Topic], partitions)
+		for n <= partitions+maxGrowth && javaPartition(r, n) != r.Partition {
+			n++
+		}
+		if n > partitions+maxGrowth {
+			moved = append(moved, r)
+		} else {
+			counts[r.Topic] = max(counts[r.Topic], n)
+		}
+	}
+	return moved
+}
+
+func TestMovedBack_JudgesARecordByEarlierInstants(t *testing.T) {
+	// The key k3 is in partition 0 of 2, 4 or 8, and in partition 4 of 6 or 7.
+	sent := func(second int64, partition int32) *kgo.Record {
+		return &kgo.Record{Topic: "t0", Key: []byte("k3"), Timestamp: time.Unix(second, 0), Partition: partition}
+	}
+	assert.Empty(t, movedBack([]*kgo.Record{sent(1, 0), sent(2, 4), sent(2, 0), sent(3, 4)}, 2), "growth within one instant")
+	assert.Len(t, movedBack([]*kgo.Record{sent(1, 4), sent(2, 0), sent(3, 4)}, 2), 1, "back at a later instant")
+	assert.Len(t, movedBack([]*kgo.Record{sent(1, 4), sent(2, 0), sent(3, 0), sent(3, 4)}, 2), 1, "back beside a record that stays")
 }
 
 func javaPartition(r *kgo.Record, partitions int32) int32 {
