@@ -95,7 +95,9 @@ func (a *applier) Apply(runs []member.Run) {
 	case len(b) > 1:
 		a.concludeBatch(b, a.attempt(b, len(runs) > 1), time.Since(began)/time.Duration(len(b)))
 	case b[0].copy != nil && !a.withdrawCopy(b[0]):
-		a.forward(b[0])
+		if !a.delayCopy(b[0]) {
+			a.forward(b[0])
+		}
 	default:
 		a.conclude(b[0], a.attempt(b, false), time.Since(began))
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/inbox/consumer/internal/member"
 	"github.com/postrider/postrider/inbox/consumer/internal/txn"
 	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/failure"
 	"github.com/postrider/postrider/internal/offsetmeta"
 	"github.com/postrider/postrider/internal/shellquote"
 )
@@ -115,11 +116,15 @@ func (a *applier) park(j *job) bool {
 		return tx.Commit()
 	})
 	if j.copy.parked = result.Err == nil; !j.copy.parked {
-		a.noticeOutage(j.from.Ctx, result)
-		j.item.Due = time.Now().Add(a.reportOwnFailure(j.from.Ctx, j.tries, result.Err, "cannot park a failed event; retrying"))
-		j.explainWait(offsetmeta.Database, result.Err)
+		a.retryParking(j, result)
 	}
 	return j.copy.parked
+}
+
+func (a *applier) retryParking(j *job, result failure.Attempt) {
+	a.noticeOutage(j.from.Ctx, result)
+	j.item.Due = time.Now().Add(a.reportOwnFailure(j.from.Ctx, j.tries, result.Err, "cannot park a failed event; retrying"))
+	j.explainWait(offsetmeta.Database, result.Err)
 }
 
 // withdrawCopy gives up the unsent copy of an event that only followed its key, if that key has been freed since.
@@ -134,4 +139,24 @@ func (a *applier) withdrawCopy(j *job) bool {
 		})
 	}
 	return j.copy == nil
+}
+
+// delayCopy makes an unfinished copy of a copy wait for its original again. A failover may have lost its row since the
+// attempt, and a new one would precede those of its key's earlier events.
+func (a *applier) delayCopy(j *job) (delayed bool) {
+	if j.copy.parked || !a.isOwnTopic(j.from.At.Topic) {
+		return false
+	}
+	result := a.pool.Run(j.from.Ctx, nil, func(ctx context.Context, _ *txn.Tx) error {
+		positions := a.member.Rows()
+		_, _, err := a.lookUpParked(ctx, j)
+		delayed = err == nil && a.awaitsOriginal(ctx, j, positions)
+		return err
+	})
+	if result.Err != nil {
+		a.retryParking(j, result)
+	} else if delayed {
+		j.item.Due = time.Now().Add(member.OriginalCheck)
+	}
+	return delayed || result.Err != nil
 }

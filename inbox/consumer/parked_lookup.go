@@ -99,9 +99,9 @@ func (a *applier) findParked(ctx context.Context, db *txn.Own, query string, arg
 
 var errAwaitsOriginal = errors.New("this database has not yet read as far as the replay's original")
 
-// awaitsOriginal reports whether a replay must wait in place. It follows lookUpParked.
+// awaitsOriginal reports whether a replay or a retry's copy must wait in place. It follows lookUpParked.
 func (a *applier) awaitsOriginal(ctx context.Context, j *job, positions member.Rows) bool {
-	if j.from.At.Topic != a.replayTopic() {
+	if !a.isOwnTopic(j.from.At.Topic) {
 		return false
 	}
 	replay := position.Replay{HasKey: len(j.event.Key) > 0, HasRow: j.hasRow, Skipped: j.skipped, Discard: j.discard, Offset: j.event.Offset}

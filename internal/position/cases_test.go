@@ -60,6 +60,7 @@ func TestCases_HoldAsInTheOtherLibraries(t *testing.T) {
 		Rounds []struct {
 			Name, Positions string
 			SameServer      bool `json:"same_server"`
+			SameDatabase    bool `json:"same_database"`
 			SameTable       bool `json:"same_table"`
 			KeyWaits        bool `json:"key_waits"`
 			Then            position.Verdict
@@ -113,7 +114,7 @@ func TestCases_HoldAsInTheOtherLibraries(t *testing.T) {
 	}
 	for _, c := range cases.Rounds {
 		age := map[string]position.Age{"current": position.Current, "older": position.Older, "none": position.Emptied}[c.Positions]
-		if got := position.Judge(position.Findings{SameServer: c.SameServer, SameTable: c.SameTable, Positions: age, KeyWaits: c.KeyWaits}); got != c.Then {
+		if got := position.Judge(position.Findings{SameServer: c.SameServer, SameDatabase: c.SameDatabase, SameTable: c.SameTable, Positions: age, KeyWaits: c.KeyWaits}); got != c.Then {
 			t.Errorf("%s: %s, want %s", c.Name, got, c.Then)
 		}
 	}

@@ -34,9 +34,9 @@ func AgeOf(before, now map[Row]int64) Age {
 
 // Findings are what a round learns before it writes.
 type Findings struct {
-	SameServer, SameTable bool
-	Positions             Age
-	KeyWaits              bool // A key is being retried, so the position is behind effects that a restore would undo.
+	SameServer, SameDatabase, SameTable bool
+	Positions                           Age
+	KeyWaits                            bool // A key is being retried, so the position is behind effects that a restore would undo.
 }
 
 // Verdict is what a member does about its Findings.
@@ -52,7 +52,7 @@ const (
 // Judge tells a failover, and a test that empties its tables, from a dump that is being loaded.
 func Judge(f Findings) Verdict {
 	switch {
-	case f.Positions == Emptied && f.SameServer:
+	case f.Positions == Emptied && f.SameServer && f.SameDatabase: // A test's fixture keeps its database.
 		return GoOn
 	case f.Positions == Emptied, f.SameServer && !f.SameTable && (f.Positions == Older || f.KeyWaits):
 		return Stop

@@ -32,11 +32,8 @@ func (m *Member) inspect(ctx context.Context, db position.Database) (map[positio
 	verdict := position.GoOn
 	if last := m.seen.server; last != nil {
 		f := position.Findings{
-			SameServer: last.Same(server), SameTable: last.SameTable(server), Positions: position.AgeOf(m.seen.rows, rows),
-			KeyWaits: slices.ContainsFunc(m.Owned(), (*Partition).hasFailingKeys),
-		}
-		if f.Positions == position.Emptied && last.Database != server.Database { // That is a rebuild, and no test's fixture.
-			f.SameServer = false
+			SameServer: last.Same(server), SameDatabase: last.Database == server.Database, SameTable: last.SameTable(server),
+			Positions: position.AgeOf(m.seen.rows, rows), KeyWaits: slices.ContainsFunc(m.Owned(), (*Partition).hasFailingKeys),
 		}
 		if verdict = position.Judge(f); verdict == position.GoBack && (!f.SameServer || !f.SameTable) {
 			m.Log.Warn("the database has restarted or was replaced; reading again from its positions", "same_server", f.SameServer)

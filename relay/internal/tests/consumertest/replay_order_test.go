@@ -21,15 +21,15 @@ import (
 
 // replay sends letters to the replay topic, and waits until they have been read.
 func (w *world) replay(letters ...*kgo.Record) {
-	w.sendToReplay(letters...)
+	w.sendTo("g.replay", letters...)
 	end := int64(len(w.read("g.replay")))
 	w.await("the replay", func() bool { return w.committed("g.replay", 0) == end })
 }
 
-func (w *world) sendToReplay(letters ...*kgo.Record) {
+func (w *world) sendTo(topic string, letters ...*kgo.Record) {
 	var records []*kgo.Record
 	for _, l := range letters {
-		records = append(records, &kgo.Record{Topic: "g.replay", Key: l.Key, Value: l.Value, Headers: l.Headers})
+		records = append(records, &kgo.Record{Topic: topic, Key: l.Key, Value: l.Value, Headers: l.Headers})
 	}
 	w.produce(records...)
 }
@@ -82,7 +82,16 @@ func TestReplay_ReadsAKeysOrderOnceForManyLetters(t *testing.T) {
 
 func TestReplay_WithoutItsRowWaitsUntilARestoredDatabaseHasReadItsOriginal(t *testing.T) {
 	t.Parallel()
-	w := small(t, 1, kfake.SeedTopics(1, "g.replay"))
+	for _, topic := range []string{"g.replay", "g.retry"} {
+		t.Run(topic, func(t *testing.T) {
+			t.Parallel()
+			copyWaitsForItsOriginal(t, topic)
+		})
+	}
+}
+
+func copyWaitsForItsOriginal(t *testing.T, topic string) {
+	w := small(t, 1, kfake.SeedTopics(1, "g.replay", "g.retry"))
 	_, handler := w.refusing("a2")
 	r := w.start(handler)
 	w.await("the position", func() bool { return w.count("SELECT COUNT(*) FROM inbox_watermarks") == 2 })
@@ -95,10 +104,13 @@ func TestReplay_WithoutItsRowWaitsUntilARestoredDatabaseHasReadItsOriginal(t *te
 	letter := w.read("g.dead")[0]
 	keyless := w.event(0, "keyless", "", "k")
 	keyless.Headers = append(keyless.Headers, kgo.RecordHeader{Key: consumer.HeaderTopic, Value: []byte(w.topic)})
-	w.sendToReplay(letter, keyless)
+	w.sendTo(topic, letter, keyless)
 	var slow atomic.Bool
 	slow.Store(true)
 	w.start(func(o *consumer.Options) {
+		if topic == "g.retry" {
+			o.RetryTopics = []consumer.RetryTopic{{Topic: topic, Delay: time.Millisecond}}
+		}
 		o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 			if e.ID == "a1" && slow.Load() {
 				return consumer.RetryAfter(0, nil)
@@ -108,7 +120,7 @@ func TestReplay_WithoutItsRowWaitsUntilARestoredDatabaseHasReadItsOriginal(t *te
 	})
 	w.await("a decision", func() bool { return len(w.effects("")) > 0 && len(w.lines("a replay waits"))+len(w.effects("a")) > 0 })
 	slow.Store(false)
-	w.await("the replay", func() bool { return w.committed("g.replay", 0) == 2 && w.committed(w.topic, 0) == 2 })
+	w.await("the replay", func() bool { return w.committed(topic, 0) == 2 && w.committed(w.topic, 0) == 2 })
 	require.Equal(t, []string{"k", "1", "2"}, w.effects(""))
 	require.Len(t, w.read("g.dead"), 1)
 }

@@ -28,7 +28,6 @@ from ._workers import Workers
 log = logging.getLogger("postrider")
 
 _LAST_ROUND = 2
-_LETTER_GRACE = 6  # It outlasts the longest pause before a letter's row is tried again.
 _SLOW_START = 10
 _REPEAT = 60
 _GAP = "Kafka deleted the offsets {0.first_offset} to {0.last_offset} of {0.topic}[{0.partition}] before the group {1} "
@@ -58,7 +57,7 @@ class Owned:
     contested: int = 0  # An earlier owner may hold the inbox row of a record before this offset.
     ask_at: float = 0
     facts: Facts | None = None  # They wait for the row.
-    restart_by: float | None = None
+    is_going_back: bool = False
     gap_end: int = NONE
     problem: str = ""
     log_at: float = 0
@@ -121,8 +120,7 @@ class Assignment:
         questions: dict[str, dict[int, Callable[[Facts], None]]] = defaultdict(dict)
         for owned in self.owned.values():
             is_starting |= owned.facts is not None
-            if owned.restart_by is not None and (now >= owned.restart_by or not self._backlog.has_letters(owned.place)):
-                self._backlog.revoke([owned.place])
+            if owned.is_going_back:
                 self._inbox.parked.forget(owned.place[0])
                 self._fetch(owned)
             elif owned.ask_at <= now:
@@ -242,7 +240,7 @@ class Assignment:
             self._warn_of_going_back(owned, max(owned.stored, wanted), row)
         owned.stored = row
         if is_restored or (after_outage and not was_missing):  # A failover can have lost the last effects.
-            self._go_back(owned, row, 0 if is_restored else _LETTER_GRACE)
+            self._go_back(owned, row)
         elif owned.gap_end == NONE:
             owned.saved = min(wanted, row)
         elif row >= owned.gap_end:
@@ -311,15 +309,16 @@ class Assignment:
         self._fetch(owned, facts.leader_epoch if owned.next == facts.offset and facts.mark != "stale" else -1)
 
     def _fetch(self, owned: Owned, leader_epoch: int = -1) -> None:
-        owned.restart_by, owned.gap_end, owned.ask_at = None, NONE, math.inf
+        owned.is_going_back, owned.gap_end, owned.ask_at = False, NONE, math.inf
         self._fetcher.start(owned.place, owned.next, leader_epoch)
 
-    def _go_back(self, owned: Owned, offset: int, grace: float) -> None:
-        """Begins no further handler, and reads the partition again once its dead letters are written."""
+    def _go_back(self, owned: Owned, offset: int) -> None:
+        """Drops unfinished dead letters too. Their rows would precede those of the events that are read again."""
         self._backlog.halt(owned.place)
         self._fetcher.stop(owned.place)
         owned.next = min(offset, owned.next, self._backlog.oldest(owned.place, owned.next))
-        owned.saved, owned.restart_by = min(owned.saved, owned.next), time.monotonic() + grace
+        self._backlog.revoke([owned.place])
+        owned.saved, owned.is_going_back = min(owned.saved, owned.next), True
         owned.ask_at, owned.problem = math.inf, ""
         if owned in self._wanted:
             self._wanted[owned] = min(self._wanted[owned], owned.next)
@@ -343,7 +342,7 @@ class Assignment:
 
     def _on_truncated(self, owned: Owned, offset: int) -> None:
         log.warning("Kafka has truncated %s[%d], so it is read again from offset %d", *owned.place, offset)
-        self._go_back(owned, offset, 0)
+        self._go_back(owned, offset)
 
     def _on_recreated(self, topic: str) -> None:
         log.warning("the topic %s has been recreated, so it is read from its start", topic)

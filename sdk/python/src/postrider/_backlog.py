@@ -173,12 +173,6 @@ class Backlog:
         with self._lock:
             return any(partition.waiting_keys for partition in self._assigned.values())
 
-    def has_letters(self, place: Place) -> bool:
-        """Reports whether a dead letter is being written, or lacks its row."""
-        with self._lock:
-            partition = self._assigned.get(place)
-            return bool(partition and any(r.step in (Step.COPYING, Step.PARK) for r in partition.letters()))
-
     def revoke(self, places: Iterable[Place]) -> None:
         """Drops the records of these partitions. Their next owner reads them again."""
         with self._lock:
@@ -204,7 +198,7 @@ class Backlog:
 
     def _fail(self, record: Record, error: BaseException, took: float, now: float) -> None:
         if record.step is Step.PARK:
-            record.kind, record.retry_at = "database", now + outage_pause(record)
+            record.kind, record.retry_at = wait_kind(error), now + outage_pause(record)
             return
         record.error_code, record.is_behind = error_code(error), error_class(error) == "behind"
         record.attempts -= wait_kind(error) == "behind"

@@ -5,7 +5,16 @@ from contextlib import contextmanager
 
 from sqlalchemy import Connection, Engine, exc
 
-from ._errors import DisconnectedError, LockedError, UnavailableError, UnreachableError, is_outage, stated, summary
+from ._errors import (
+    DisconnectedError,
+    LockedError,
+    OutageError,
+    UnavailableError,
+    UnreachableError,
+    is_outage,
+    stated,
+    summary,
+)
 from ._inbox_sql import find_schema, on_primary
 from ._outbox_table import describe_ahead
 from ._policy import wait_kind
@@ -56,9 +65,7 @@ class Connections:
         if self.outages != self.settled_outages or record.is_halted:
             raise UnreachableError("waiting for the database: it has to take writes and show its position first")
         if known and found and not known.is_same(found):
-            failure = UnreachableError("waiting for the database: another server has answered, or it has restarted")
-            failure.is_outage = True
-            raise failure
+            raise OutageError("waiting for the database: another server has answered, or it has restarted")
 
     def _mysql_server(self, connection: Connection) -> Server | None:
         """Asks a connection once, and again if a round has found another server, to which a proxy may have moved it."""

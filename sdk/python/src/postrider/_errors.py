@@ -54,6 +54,12 @@ class UnreachableError(UnavailableError):
     """The database takes no connection, so other keys need not be tried."""
 
 
+class OutageError(UnreachableError):
+    """The database has answered, but may have lost its last effects."""
+
+    is_outage = True
+
+
 class DisconnectedError(ConsumerError):
     """The connection was lost in the handler. If the database is down, the next attempt shows that."""
 

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from datetime import UTC, datetime
+from functools import partial
 
 from sqlalchemy import Connection, Transaction, exc, text
 
@@ -83,8 +84,15 @@ class Inbox:
             return counts
 
     def park(self, record: Record) -> None:
-        with self.connections.connect() as connection, independent_of_event():
-            self.parked.park(connection, record)
+        """A row's time is its place in its key's order. So it waits for whatever an attempt would wait for."""
+        with self.connections.connect_for(record) as connection:
+            if record.is_replay and not record.parks_nothing:
+                with independent_of_event():
+                    is_parked, _ = self.parked.look_up(connection, record)
+                if self.originals.may_hold(record, is_parked=is_parked):
+                    self._look_up_after_original(connection, record)
+            with independent_of_event():
+                self.parked.park(connection, record, partial(self.connections.admit, record))
 
     def apply(self, record: Record, before_commit: Callable[[], None] = lambda: None) -> str:
         """Makes one attempt in a transaction of its own, and returns what became of the record, for the log."""

@@ -4,7 +4,7 @@ import hashlib
 import math
 import threading
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -15,6 +15,7 @@ from ._inbox_sql import as_text, numbered, on_primary, run, run_on_driver, sessi
 from ._key_queues import KeyQueues
 from ._policy import OnFailure
 from ._record import Record
+from ._server import POSTGRES_START, Server
 
 MAX_KEYS = 10_000
 # A key that another member has parked can move here when its topic grows.
@@ -102,13 +103,16 @@ class Parked:
     def count_keys(self, connection: Connection, topic: str) -> int:
         return len(self._keys(connection, topic).loaded - {None}) if self._on_failure == "dead-letter" else 0
 
-    def park(self, connection: Connection, record: Record) -> None:
+    def park(self, connection: Connection, record: Record, admit: Callable[[Server | None], None]) -> None:
         with connection.begin():
             if record.parks_nothing:  # An earlier release may have parked it.
                 self.unpark(connection, record)
                 return
-            values = "(:group, :id, :topic, :key, :partition, :offset)"
-            run(connection, f"{_INTO} VALUES {values} {self._on_conflict}", self._row(record))
+            insert = f"{_INTO} VALUES (:group, :id, :topic, :key, :partition, :offset) {self._on_conflict}"
+            if connection.dialect.name != "postgresql":
+                run(connection, insert, self._row(record))
+            elif started := run(connection, f"{insert} RETURNING {POSTGRES_START}", self._row(record)).scalar():
+                admit(Server(str(started)))
         with self._lock:
             if keys := self._topics.get(record.origin_topic):
                 keys.added[record.key_text] = time.monotonic()

@@ -106,10 +106,12 @@ def may_join(cluster_id: str, topics: Collection[TopicMarks], rows: Collection[R
     return any((stream, key.rpartition(":")[0]) in wanted for stream, key in rows)
 
 
-def after_round(*, same_server: bool, same_table: bool, positions: Found, key_waits: bool) -> Verdict:
+def after_round(
+    *, same_server: bool, same_database: bool, same_table: bool, positions: Found, key_waits: bool
+) -> Verdict:
     """A dump replaces one table after another, so events that were applied again meanwhile would lose their effects."""
-    if positions == "none":  # Tests empty their tables, but do not change servers.
-        return "go-on" if same_server else "stop"
+    if positions == "none":  # Tests empty their tables, but keep their server and their database.
+        return "go-on" if same_server and same_database else "stop"
     if same_server and not same_table and (positions == "older" or key_waits):
         return "stop"
     return "go-on" if same_server and same_table and positions == "current" else "go-back"

@@ -56,13 +56,11 @@ class Positions:
                 same_server = not known or known.is_same(server)
                 missing = {row for row in rises if row not in rows}
                 restored = {r for r in missing if not same_server or is_missed(rows.get(SINCE, 0), assigned.get(r, 0))}
-                positions = _compare(rises, rows, restored)
-                # That is no test's fixture, which would keep its database.
-                is_rebuilt = positions == "none" and known is not None and known.database != server.database
                 verdict = after_round(
-                    same_server=same_server and not is_rebuilt,
+                    same_server=same_server,
+                    same_database=not known or known.database == server.database,
                     same_table=self._tables.get(server.node, identity) == identity,
-                    positions=positions,
+                    positions=_compare(rises, rows, restored),
                     key_waits=key_waits,
                 )
                 if verdict != "go-on":

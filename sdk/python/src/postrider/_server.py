@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from sqlalchemy import Connection
 
-from ._errors import UnreachableError
+from ._errors import OutageError
 from ._inbox_sql import as_text, quoted_schema, run
 
 POSTGRES_START = "CAST(EXTRACT(EPOCH FROM pg_postmaster_start_time()) * 1000 AS bigint)"
@@ -43,9 +43,7 @@ def server_and_table(connection: Connection) -> tuple[Server, object]:
     if connection.dialect.name == "postgresql":
         if found := run(connection, _POSTGRES, {"table": f"{schema}.inbox_watermarks"}).first():
             return Server(str(found[0]), database=found[1]), found[2]
-        failure = UnreachableError("inbox_watermarks has no primary key, as while a dump is being loaded")
-        failure.is_outage = True
-        raise failure
+        raise OutageError("inbox_watermarks has no primary key, as while a dump is being loaded")
     # Without parameters, no driver takes a percent sign in the name for one.
     show = f"SHOW TABLE STATUS FROM {schema} LIKE 'inbox_watermarks'"
     status = connection.exec_driver_sql(show, execution_options={"no_parameters": True}).mappings().one()

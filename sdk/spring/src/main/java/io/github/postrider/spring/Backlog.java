@@ -229,12 +229,6 @@ final class Backlog {
         return moving.getCount() >= workers && moving.getSum() > bytes;
     }
 
-    /** Reports whether a dead letter is on its way, and would be written again if its record were dropped. */
-    synchronized boolean isWriting(TopicPartition place) {
-        return partitions.containsKey(place) && partitions.get(place).letters()
-                .anyMatch(letter -> letter.step == Step.PARK || letter.outages == 0);
-    }
-
     /** Describes the partitions that have unfinished records. */
     synchronized Map<TopicPartition, Snapshot> snapshots() {
         var snapshots = new HashMap<TopicPartition, Snapshot>();

@@ -88,6 +88,21 @@ final class Inbox {
         }
     }
 
+    /** A row's time is its place in its key's order. So it waits for whatever an attempt would wait for. */
+    void park(Delivery delivery) {
+        attempt(delivery, () -> {
+            if (delivery.replayed && originals.mayWait(delivery, parked.lookUp(delivery).parked())) {
+                originals.requirePassed(delivery);
+            }
+            parked.park(delivery, sql -> {
+                server.require(sql);
+                requireUnheld(delivery);
+                return null;
+            });
+            return null;
+        });
+    }
+
     /** Runs the work for an event, or for a batch that begins with it. It throws only a Failure. */
     <T> T attempt(Delivery first, Supplier<T> work) {
         first.handled = false;

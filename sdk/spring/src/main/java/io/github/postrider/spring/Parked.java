@@ -125,9 +125,13 @@ final class Parked {
         }
     }
 
-    void park(Delivery it) {
-        apart.run(sql -> sql.briefly(brief -> insert(brief, "(?, ?, ?, ?, ?, ?)",
-                group, it.parkedId(), it.originTopic, it.keyText(), it.originPartition(), it.originOffset())));
+    /** The check runs first, in the row's transaction. */
+    void park(Delivery it, Sql.Work<Void> check) {
+        apart.run(sql -> {
+            check.run(sql);
+            return sql.briefly(brief -> insert(brief, "(?, ?, ?, ?, ?, ?)",
+                    group, it.parkedId(), it.originTopic, it.keyText(), it.originPartition(), it.originOffset()));
+        });
         Keys keys = topics.get(it.originTopic);
         if (keys != null) {
             synchronized (keys) {

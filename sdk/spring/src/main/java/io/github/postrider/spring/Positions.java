@@ -31,8 +31,6 @@ final class Positions {
     private static final Logger log = LoggerFactory.getLogger(Positions.class);
     private static final Duration ROUND = Duration.ofSeconds(1);
     private static final Duration REMINDER = Duration.ofMinutes(1);
-    // After an outage, a dead letter's parked row is tried again within five seconds.
-    private static final Duration LETTER_GRACE = Duration.ofSeconds(6);
 
     private record Round(Map<Track, Rise> running, List<Track> starting, CompletableFuture<Rounds.Result> result) {}
 
@@ -146,8 +144,7 @@ final class Positions {
         } else if (round == null && (!answered.isEmpty() || isOlder(lastRound, ROUND))) {
             beginRound(answered);
         }
-        at(Stage.DECIDED).filter(track -> !backlog.isWriting(track.partition) || isOlder(track.since, LETTER_GRACE))
-                .forEach(this::start);
+        at(Stage.DECIDED).forEach(this::start);
         return changed;
     }
 
@@ -332,6 +329,7 @@ final class Positions {
         } else {
             gaps.close(track.partition);
         }
+        // Unfinished dead letters go too. Their rows would precede those of the events that are read again.
         backlog.drop(List.of(track.partition));
         parked.forget(track.partition.topic());
         // Kafka's offset has a leader's epoch, by which the client notices a truncated log.

@@ -17,9 +17,9 @@ final class ServerWatch {
     enum Verdict {
         GO_ON, GO_BACK, STOP;
 
-        static Verdict of(boolean sameServer, boolean sameTable, Rows rows, boolean keyWaits) {
-            if (rows == Rows.NONE) { // On the same server, that is what tests do.
-                return sameServer ? GO_ON : STOP;
+        static Verdict of(boolean sameServer, boolean sameDatabase, boolean sameTable, Rows rows, boolean keyWaits) {
+            if (rows == Rows.NONE) { // In the same database, that is what tests do.
+                return sameServer && sameDatabase ? GO_ON : STOP;
             }
             if (sameServer && !sameTable) { // A waiting key hides that a dump is older.
                 return rows == Rows.OLDER || keyWaits ? STOP : GO_BACK;
@@ -63,10 +63,8 @@ final class ServerWatch {
         if (known != null) {
             // Each node of a cluster has created the table at a time of its own.
             boolean sameTable = foundTable.equals(table) || !server.node().equals(node);
-            Rows age = compare(found);
-            // That is no test's fixture, which would keep its database.
-            boolean rebuilt = age == Rows.NONE && !foundDatabase.equals(database);
-            Verdict verdict = Verdict.of(sameServer && !rebuilt, sameTable, age, keyWaits);
+            Verdict verdict =
+                    Verdict.of(sameServer, foundDatabase.equals(database), sameTable, compare(found), keyWaits);
             stopped = verdict == Verdict.STOP;
             requireRunning();
             if (verdict == Verdict.GO_BACK) {
@@ -112,7 +110,7 @@ final class ServerWatch {
     void require(Sql sql) throws SQLException {
         Server expected = known;
         Connection physical = expected == null ? null : Connections.physical(sql.connection());
-        if (expected != null && asked.get(physical) != expected) {
+        if (expected != null && (sql.database() == Database.POSTGRES || asked.get(physical) != expected)) {
             require(Server.of(sql.onPrimary()));
             asked.put(physical, expected);
         }

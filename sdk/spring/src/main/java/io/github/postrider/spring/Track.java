@@ -25,7 +25,7 @@ final class Track {
     enum Stage {
         /** It waits for Kafka's answers, and then for its row. */
         STARTING,
-        /** It has its row, and waits for the dead letters of the start before it. */
+        /** It has its row, and starts in the next step, unless it is being given up. */
         DECIDED,
         RUNNING
     }

@@ -90,7 +90,7 @@ record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Batches ba
         try {
             if (delivery.step == Step.PARK) {
                 if (!delivery.superseded) {
-                    inbox.parked.park(delivery);
+                    inbox.park(delivery);
                 }
                 announce(delivery, delivery.failure);
                 return null;

@@ -87,7 +87,7 @@ class BatchTest {
         apply("a1");
         apply("b1", "a1", "b2");
         apply("c1", "c1");
-        worker.inbox().parked.park(delivery("Scripted", "p1"));
+        worker.inbox().park(delivery("Scripted", "p1"));
         add("Scripted", "d1", "p2", "d2");
         add("Unknown", "u1");
         apply("d3");

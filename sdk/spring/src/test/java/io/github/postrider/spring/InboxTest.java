@@ -275,7 +275,7 @@ class InboxTest {
         var seen = new ArrayList<String>();
         service.bean(Service.Script.class).action =
                 it -> seen.add(service.jdbc().queryForObject(setting, String.class));
-        inbox.parked.park(keyed("events", "e2", "b", 2));
+        inbox.park(keyed("events", "e2", "b", 2));
         List<Delivery> held = List.of(event, keyed("group.replay", "e2", "b", 2));
         try (var frozen = service.database().jdbc().getDataSource().getConnection()) {
             frozen.setAutoCommit(false);
@@ -337,20 +337,20 @@ class InboxTest {
         use(stack);
         service.bean(Service.Script.class).action = it -> effect(it.id());
         assertThat(applies(keyed("events", "e0", "a", 0))).isTrue();
-        inbox.parked.park(keyed("events", "e1", "a", 1));
+        inbox.park(keyed("events", "e1", "a", 1));
 
         assertThat(inbox.apply(keyed("events", "e0", "a", 0))).isEqualTo(Outcome.DUPLICATE);
         assertThat(inbox.apply(keyed("events", "e1", "a", 1))).isEqualTo(Outcome.PARKED);
         assertThat(applies(keyed("events", "other", "b", 2))).isTrue();
         for (Delivery later : List.of(keyed("events", "e2", "a", 3), keyed("group.replay", "e2", "a", 3))) {
             assertThat(catchThrowableOfType(Failure.class, () -> inbox.apply(later)).kind).isEqualTo(Kind.BEHIND);
-            inbox.parked.park(later);
+            inbox.park(later);
         }
 
         assertThat(applies(keyed("group.replay", "e1", "a", 1))).isTrue();
         assertThat(applies(keyed("group.replay", "e2", "a", 3))).isTrue();
         // An older member leaves the row of an event that it has applied.
-        inbox.parked.park(keyed("events", "e2", "a", 3));
+        inbox.park(keyed("events", "e2", "a", 3));
         assertThat(applies(keyed("events", "e3", "a", 4))).isTrue();
         assertThat(service.committed("SELECT event_id FROM inbox_parked")).isEmpty();
         assertThat(effects()).containsExactlyInAnyOrder("e0", "other", "e1", "e2", "e3");
@@ -362,8 +362,8 @@ class InboxTest {
     void replaysFollowTheOrderOfParkingAndNotOfOffsets(Database database) {
         use(new Stack(database, false, true));
         service.bean(Service.Script.class).action = it -> {};
-        inbox.parked.park(keyed("events", "e1", "a", 5));
-        inbox.parked.park(keyed("events", "e2", "a", 0));
+        inbox.park(keyed("events", "e1", "a", 5));
+        inbox.park(keyed("events", "e2", "a", 0));
         assertThat(catchThrowable(() -> applies(keyed("group.replay", "e2", "a", 0)))).hasMessageContaining("parked");
         assertThat(applies(keyed("group.replay", "e1", "a", 5))).isTrue();
         assertThat(applies(keyed("group.replay", "e2", "a", 0))).isTrue();

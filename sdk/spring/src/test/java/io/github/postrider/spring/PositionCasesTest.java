@@ -76,7 +76,8 @@ class PositionCasesTest {
     @Test
     void roundsEndAsTheCasesSay() throws IOException {
         assertThat(cases("rounds")).isNotEmpty().allSatisfy(it -> assertThat(Verdict.of((boolean) it.get("same_server"),
-                (boolean) it.get("same_table"), Rows.valueOf(constant(it, "positions")), (boolean) it.get("key_waits")))
+                (boolean) it.get("same_database"), (boolean) it.get("same_table"),
+                Rows.valueOf(constant(it, "positions")), (boolean) it.get("key_waits")))
                 .isEqualTo(Verdict.valueOf(constant(it, "then"))));
     }
 
