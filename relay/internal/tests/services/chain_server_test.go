@@ -55,7 +55,16 @@ func (s *chainServer) replace(planned, otherServer bool) {
 		require.NoError(s.owner.t, os.RemoveAll(s.path("data", "auto.cnf")))
 	}
 	s.control("up")
+	s.reconnect()
 	s.endReadOnly() // The snapshot may be from such a period.
+}
+
+// reconnect closes the test's own idle connections, which may have lost their server or be read-only.
+func (s *chainServer) reconnect() {
+	for _, w := range []*world{s.owner, s.other} {
+		w.db.SetMaxIdleConns(0)
+		w.db.SetMaxIdleConns(2)
+	}
 }
 
 // tellPooler does not wait for a frozen client's transaction to end.
@@ -79,6 +88,7 @@ func (s *chainServer) psql(statements ...string) {
 
 // setReadOnly acts as a provider does whose disk is full. On PostgreSQL, a session that begins meanwhile stays read-only.
 func (s *chainServer) setReadOnly(on bool) {
+	defer s.reconnect()
 	switch {
 	case on == s.readOnly:
 	case !on:

@@ -66,7 +66,6 @@ func newChain(t *testing.T, language, dialect string, seed uint64) *chain {
 	c.source.setUp()
 	for _, s := range c.services() {
 		s.create()
-		s.db.SetMaxIdleConns(0) // They would outlive their server.
 	}
 	c.startRelay()
 	c.supervise()

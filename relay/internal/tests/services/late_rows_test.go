@@ -17,7 +17,6 @@ import (
 func (w *world) keyAfterSnapshot() (first, second event, failOver func()) {
 	server := newChainServer(w, w, w.dialect == "postgres")
 	w.create()
-	w.db.SetMaxIdleConns(0)
 	w.start(next)
 	w.await("the positions", func() bool { return w.count("inbox_watermarks") > partitions })
 	first = w.failing("later", w.alone("ItemUpdated"))[0]
