@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/blocked"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 )
@@ -23,7 +25,7 @@ func inboxResumeCommand(c *cli) *cobra.Command {
 			"database to the oldest records that are left. If the outbox still has those events, publish them again with\n" +
 			"postrider events replay.\n" +
 			"If the group has read its topics with another database, make Kafka's offsets the positions of this one. The group\n" +
-			"must then have no members and no open dead letters.\n" +
+			"must then have no members, no open dead letters and no unread replays.\n" +
 			"A consumer that waits continues by itself.",
 		Example: "  postrider inbox resume --group points --dry-run",
 		Args:    args(cobra.NoArgs),
@@ -115,13 +117,22 @@ func (g *openGroup) requireNoDeadLetters(ctx context.Context) error {
 	_, open, err := topic.List(ctx, deadletters.Filter{Group: g.group}, 0)
 	if err != nil && !ops.NoTopic(err) {
 		return err
-	} else if open == 0 {
-		return nil
+	} else if open > 0 {
+		return g.wouldBeOvertaken(number(open, "open dead letter"),
+			"discard them, or replay them while a consumer with the other database runs; see postrider deadletters list --group "+shellquote.Word(g.group))
 	}
+	// A replay closes its letter before any consumer has read it.
+	keys, err := (&blocked.Group{Name: g.group, Cluster: g.target.Cluster}).List(ctx, "")
+	if keys = slices.DeleteFunc(keys, func(k blocked.Key) bool { return !k.AwaitsHandler() }); err != nil || len(keys) == 0 {
+		return err
+	}
+	return g.wouldBeOvertaken("unread replays or retries for "+number(len(keys), "key"), "let a consumer with the other database apply them")
+}
+
+func (g *openGroup) wouldBeOvertaken(events, remedy string) error {
 	return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + g.group,
-		Reason: "has " + number(open, "open dead letter") + ", which later events would overtake in this database",
-		Fix: "replay or discard them while a consumer with the other database runs; see postrider deadletters list --group " + shellquote.Word(g.group) +
-			"\nor read the topics again with postrider inbox rewind"}
+		Reason: "has " + events + ", which later events would overtake in this database",
+		Fix:    remedy + "\nor read the topics again from before those events, with postrider inbox rewind"}
 }
 
 func (g *openGroup) printResumed(gaps []positions.Gap, offsets []positions.Offset, draw func(*table)) error {

@@ -204,10 +204,7 @@ func TestInboxResume_TakesKafkasOffsetsForANewDatabase(t *testing.T) {
 	leave := g.join()
 	require.Contains(t, g.run(exitConflict, "inbox", "resume", "--yes"), "has members")
 	leave()
-	letter := &kgo.Record{Topic: "points.dead", Key: []byte("42"), Headers: []kgo.RecordHeader{{Key: "event_id", Value: []byte("packed")},
-		{Key: "postrider_dead_group", Value: []byte("points")}, {Key: "postrider_dead_topic", Value: []byte("orders")},
-		{Key: "postrider_dead_class", Value: []byte("permanent")}}}
-	require.NoError(t, g.client.ProduceSync(t.Context(), letter).FirstErr())
+	g.giveUp("packed")
 	require.Contains(t, g.run(exitConflict, "inbox", "resume", "--yes"), "has 1 open dead letter")
 	g.run(exitDone, "deadletters", "discard", "--group", "points", "packed", "--yes")
 	require.Regexp(t, `orders +0 +8\n`, g.run(exitDone, "inbox", "resume", "--dry-run"))
@@ -216,6 +213,30 @@ func TestInboxResume_TakesKafkasOffsetsForANewDatabase(t *testing.T) {
 	g.run(exitDone, "inbox", "resume", "--yes")
 	g.requireAt(8, 8)
 	require.Regexp(t, `resume-group .*completed`, g.run(exitDone, "events", "audit"))
+}
+
+func (g *pointsGroup) giveUp(id string) {
+	letter, now := &kgo.Record{Topic: "points.dead", Key: []byte("42")}, time.Now().UTC().Format("2006-01-02T15:04:05.000Z")
+	letter.Headers = []kgo.RecordHeader{{Key: "event_id", Value: []byte(id)}}
+	for _, h := range [][2]string{{"dead_group", "points"}, {"dead_topic", "orders"}, {"dead_partition", "0"}, {"dead_offset", "7"},
+		{"dead_event_id", id}, {"dead_class", "permanent"}, {"dead_reason", "no"}, {"dead_attempts", "1"}, {"dead_first", now},
+		{"dead_last", now}, {"origin_time", now}} {
+		letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: "postrider_" + h[0], Value: []byte(h[1])})
+	}
+	require.NoError(g.t, g.client.ProduceSync(g.t.Context(), letter).FirstErr())
+}
+
+func TestInboxResume_RefusesANewDatabaseUntilReplaysAreRead(t *testing.T) {
+	g := newPointsGroup(t)
+	g.commit("orders", 8, true)
+	g.giveUp("packed")
+	g.run(exitDone, "deadletters", "replay", "--group", "points", "packed", "--yes")
+	require.Contains(t, g.run(exitConflict, "inbox", "resume", "--yes"), "unread replays or retries for 1 key")
+	g.requireAt(8, -1)
+
+	g.commit("points.replay", 1, false)
+	g.run(exitDone, "inbox", "resume", "--yes")
+	g.requireAt(8, 8)
 }
 
 func TestInboxResume_LeavesARestoredDatabaseToCatchUp(t *testing.T) {

@@ -52,6 +52,7 @@ type Event struct {
 	Offset           int64
 	At               time.Time
 
+	discard bool // Its record is an unread discard.
 	skipped bool // Its record says that it failed under Skip. A lost event has no record to say so.
 }
 
@@ -59,6 +60,11 @@ type Event struct {
 // replays its records.
 func (k Key) Skipped() bool {
 	return len(k.Events) > 0 && !slices.ContainsFunc(k.Events, func(e Event) bool { return !e.skipped })
+}
+
+// AwaitsHandler reports whether the key is blocked by an event that is still to be applied.
+func (k Key) AwaitsHandler() bool {
+	return slices.ContainsFunc(k.Events, func(e Event) bool { return e.State == Retrying && !e.skipped && !e.discard })
 }
 
 // Group is where a consumer group keeps such events.

@@ -137,7 +137,7 @@ func (g *Group) unread(ctx context.Context, client *kgo.Client, topic string, co
 			origin, _ := strconv.ParseInt(h[consumer.HeaderOffset], 10, 64)
 			at := place{h[consumer.HeaderTopic], inbox.KeyText(rec.Key)}
 			events[at] = append(events[at], Event{ID: h[consumer.HeaderEventID], State: Retrying, Error: h[consumer.HeaderReason],
-				Key: slices.Clone(rec.Key), Offset: origin, At: rec.Timestamp, skipped: deadletters.IsSkipped(rec)})
+				Key: slices.Clone(rec.Key), Offset: origin, At: rec.Timestamp, skipped: deadletters.IsSkipped(rec), discard: h[consumer.HeaderReplayDiscard] != ""})
 			return nil
 		})
 		if err != nil {
