@@ -12,9 +12,9 @@ import (
 )
 
 type OrderChanged struct {
-	No      string `json:"no"`
-	Invoice *int64 `json:"invoice"`
-	Note    string `json:"note"`
+	No      string  `json:"no"`
+	Invoice *string `json:"invoice"`
+	Note    string  `json:"note"`
 }
 
 func (o OrderChanged) OutboxEvent() outbox.Event {

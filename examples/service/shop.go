@@ -26,7 +26,7 @@ func (o OrderPlaced) OutboxEvent() outbox.Event {
 
 type OrderInvoiced struct {
 	No      string `json:"no"`
-	Invoice int64  `json:"invoice"`
+	Invoice string `json:"invoice"`
 }
 
 func (o OrderInvoiced) OutboxEvent() outbox.Event {
@@ -45,8 +45,8 @@ func createTables(ctx context.Context, pool *pgxpool.Pool) error {
 		return err
 	}
 	_, err := pool.Exec(ctx, `
-		CREATE TABLE IF NOT EXISTS orders (no text PRIMARY KEY, invoice bigint, note text NOT NULL DEFAULT '');
-		CREATE TABLE IF NOT EXISTS invoices (id bigserial PRIMARY KEY, order_no text NOT NULL)`)
+		CREATE TABLE IF NOT EXISTS orders (no text PRIMARY KEY, invoice text, note text NOT NULL DEFAULT '');
+		CREATE TABLE IF NOT EXISTS invoices (id text PRIMARY KEY, order_no text NOT NULL)`)
 	return err
 }
 
@@ -60,8 +60,8 @@ func placeOrder(ctx context.Context, pool *pgxpool.Pool, no string) error {
 }
 
 func issueInvoice(ctx context.Context, tx pgx.Tx, _ consumer.Event, o OrderPlaced) error {
-	next := OrderInvoiced{No: o.No}
-	if err := tx.QueryRow(ctx, `INSERT INTO invoices (order_no) VALUES ($1) RETURNING id`, o.No).Scan(&next.Invoice); err != nil {
+	next := OrderInvoiced{No: o.No, Invoice: "INV-" + o.No}
+	if _, err := tx.Exec(ctx, `INSERT INTO invoices (id, order_no) VALUES ($1, $2)`, next.Invoice, o.No); err != nil {
 		return err
 	}
 	return writer.WriteJSON(ctx, tx, next)
