@@ -34,7 +34,7 @@ func newService(w *world, role string, upstream *world, replicas int) *service {
 func (s *service) supervise() {
 	for i, p := range s.replicas {
 		if p == nil || p.Exited() {
-			p = s.launch(next, "ORDERS_TOPIC="+s.topic)
+			p = s.launchLine(chainCommand(s.t, s.language), "ORDERS_TOPIC="+s.topic)
 			s.replicas[i], p.signaled = p, true
 			s.await("a replica to start", func() bool { return p.Exited() || p.serves() })
 		}
