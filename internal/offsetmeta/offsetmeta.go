@@ -68,6 +68,8 @@ type Partition struct {
 	Events []Event `json:"events,omitempty"` // The first events of the oldest of them, in offset order.
 
 	PausedAt time.Time `json:"paused_at,omitzero"`
+	// AwaitsOriginal tells the group's other members that a replay waits for them, so they must not wait for it.
+	AwaitsOriginal bool `json:"awaits_original,omitempty"`
 }
 
 // Event is one that its key is waiting for.

@@ -14,7 +14,7 @@ from postrider._dead_letters import dead_letter_headers
 from postrider._errors import DisconnectedError, UnavailableError, UnknownTypeError, UnreachableError
 from postrider._policy import Policy
 from postrider._record import Step
-from postrider._replays import ReplayWatch
+from postrider._replays import Progress, ReplayWatch
 from postrider._reports import metadata, waits
 
 
@@ -251,9 +251,12 @@ def test_a_replay_is_under_way_while_it_advances_and_shortly_after():
     assert (watch.is_under_way(), watch.wanted.is_set()) == (None, True)
     seen = []
     for now, offsets in [(0, (7, 7)), (1, (9, 7)), (60, None), (62, (9, 7)), (63, (9, 9)), (69, (9, 9))]:  # noqa: B007
-        watch.update(offsets)
+        watch.update(offsets and Progress(*offsets))
         seen.append(watch.is_under_way())
     assert seen == [False, True, True, False, True, False]
+    for awaits_original in (True, False):
+        watch.update(Progress(12, 9, awaits_original))
+        assert watch.is_under_way() is not awaits_original
 
 
 def test_slow_retries_leave_half_of_the_time_to_the_other_partitions():

@@ -25,7 +25,14 @@ func (m *Member) Rows() Rows { return *cmp.Or(m.rows.Load(), new(Rows)) }
 // logEnds spares Kafka a request for each waiting key.
 type logEnds struct {
 	sync.Mutex
-	known map[TopicPartition]logEnd
+	known   map[TopicPartition]logEnd
+	awaited time.Time // when a replay last had to wait
+}
+
+func (l *logEnds) awaitedSince(t time.Time) bool {
+	l.Lock()
+	defer l.Unlock()
+	return l.awaited.After(t)
 }
 
 type logEnd struct {
@@ -52,8 +59,13 @@ func (m *Member) ReplayWaits(ctx context.Context, r position.Replay, original To
 	if row, found := rows[log.row]; found {
 		r.Position = row
 	}
-	r.LogEnd = log.end
-	return r.Waits()
+	if r.LogEnd = log.end; !r.Waits() {
+		return false
+	}
+	m.ends.Lock()
+	defer m.ends.Unlock()
+	m.ends.awaited = time.Now()
+	return true
 }
 
 func (m *Member) askLogEnd(ctx context.Context, at TopicPartition) logEnd {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"time"
+
+	"github.com/postrider/postrider/internal/offsetmeta"
 )
 
 const (
@@ -20,7 +22,12 @@ const (
 type replayWatch struct {
 	turn          chan struct{} // held during a check, which a stopping worker need not wait for
 	checked, last time.Time     // last is when end or done changed
-	end, done     int64         // sums over the replay topic's partitions
+	replayProgress
+}
+
+type replayProgress struct {
+	end, done      int64 // sums over the replay topic's partitions
+	awaitsOriginal bool  // as in a catch-up after a restore, where the original can be the event that asks
 }
 
 // Replaying reports whether the group has a replay under way.
@@ -33,31 +40,31 @@ func (m *Member) Replaying(ctx context.Context) bool {
 		return false
 	}
 	if time.Since(w.checked) > ReplayCheck {
-		end, done, err := m.replayOffsets(ctx)
-		if err == nil && (end != w.end || done != w.done) {
-			if done < end || !w.checked.IsZero() && time.Since(w.checked) < replayGrace {
+		found, err := m.replayOffsets(ctx)
+		if err == nil && found != w.replayProgress {
+			if found.done < found.end || !w.checked.IsZero() && time.Since(w.checked) < replayGrace {
 				w.last = time.Now()
 			}
 			if w.end == 0 { // the topic is new
 				m.client.Load().ForceMetadataRefresh()
 			}
-			w.end, w.done = end, done
+			w.replayProgress = found
 		}
 		w.checked = time.Now()
 	}
 	if w.done < w.end {
-		return time.Since(w.last) < replayTimeout
+		return !w.awaitsOriginal && time.Since(w.last) < replayTimeout
 	}
 	return time.Since(w.last) < replayGrace
 }
 
-func (m *Member) replayOffsets(ctx context.Context) (end, done int64, err error) {
+func (m *Member) replayOffsets(ctx context.Context) (found replayProgress, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	name := m.ReplayTopic
 	topics, err := m.describeTopics(ctx, []string{name})
 	if err != nil || len(topics) == 0 || len(topics[0].Partitions) == 0 {
-		return 0, 0, err
+		return found, err
 	}
 	var all []TopicPartition
 	for _, p := range topics[0].Partitions {
@@ -65,8 +72,15 @@ func (m *Member) replayOffsets(ctx context.Context) (end, done int64, err error)
 	}
 	ends, err := m.listOffsets(ctx, all, askEnd, 0)
 	for _, offset := range ends {
-		end += max(offset, 0)
+		found.end += max(offset, 0)
 	}
-	sums, fetchErr := m.committedSums(ctx, []string{name})
-	return end, sums[name], cmp.Or(err, fetchErr)
+	offsets, fetchErr := m.groupOffsets(ctx, topics)
+	for _, p := range offsets[name] {
+		found.done += p.Offset
+		report, _ := offsetmeta.Decode(*cmp.Or(p.Metadata, new(string)))
+		for _, state := range report.Partitions {
+			found.awaitsOriginal = found.awaitsOriginal || state.AwaitsOriginal
+		}
+	}
+	return found, cmp.Or(err, fetchErr)
 }

@@ -71,7 +71,9 @@ func (p *Partition) survey(now time.Time) (state offsetmeta.Partition, standing 
 	if keys := p.queue.Waiting(); !now.Before(p.listed.until) || keys < p.listed.keys/2 {
 		p.listed = listing{p.listWaits(now), keys, now.Add(time.Duration(keys/keysPerTick) * tick())}
 	}
-	return p.listed.state, p.listed.state.Keys > 0 || now.Sub(p.moved) >= standTicks*tick()
+	state = p.listed.state
+	state.AwaitsOriginal = p.At.Topic == p.m.ReplayTopic && p.m.ends.awaitedSince(now.Add(-2*OriginalCheck))
+	return state, state.Keys > 0 || now.Sub(p.moved) >= standTicks*tick()
 }
 
 // listing is a result of listWaits, for so many waiting keys.

@@ -75,6 +75,7 @@ var contract = []struct {
 	{name: "DumpLoadedUnderARunningConsumerStopsIt", run: dumpWhileRunning, short: true, not: []string{"sqlite"}},
 	{name: "DatabaseRebuiltUnderARunningConsumerStopsIt", run: rebuildWhileRunning, short: true, not: []string{"mysql", "sqlite"}},
 	{name: "ReplayDuringACatchUpKeepsItsKeysOrder", run: replayDuringCatchUp, short: true},
+	{name: "ReplayAndItsOriginalsDoNotWaitForEachOther", run: replayOfAKeyThatIsParkedAgain, short: true},
 	{name: "FailoverBeforeAParkedRowKeepsItsKeysOrder", run: failoverBeforeARow, short: true, not: []string{"sqlite"}},
 	{name: "FailoverBeforeAReplaysRowKeepsItsKeysOrder", run: failoverBeforeAReplaysRow, not: []string{"sqlite"}},
 	{name: "ReprocessedCauseHasItsFollowUpOnce", run: reprocessedCause, short: true},

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -201,4 +202,29 @@ func readOnlyPeriod(w *world) {
 	w.throughout(severalRounds, func() { require.Equal(w.t, 1, w.count("ledger")) })
 	w.exec(fmt.Sprintf("BEGIN READ WRITE; ALTER DATABASE %s RESET ALL; COMMIT", w.name))
 	w.settle()
+}
+
+// A parked key's events wait for a replay that is under way, but this one waits for them.
+func replayOfAKeyThatIsParkedAgain(w *world) {
+	w.setUp()
+	replica := w.start(next)
+	w.load(partitions)
+	w.settle()
+	first := w.failing("permanent", w.alone("ItemUpdated"))[0]
+	restore := w.backUp()
+	e := w.write(first, w.event("ItemUpdated", first.key), w.event("ItemUpdated", first.key))
+	w.drain()
+	replica.end(syscall.SIGTERM)
+	restore()
+	w.replayAll()
+	w.start(next)
+	w.await("the first row", func() bool { return w.count("inbox_parked WHERE consumer_group <> ''") > 0 })
+	began := time.Now()
+	w.drain()
+	require.Less(w.t, time.Since(began), 50*time.Second, "events stop waiting for any replay after a minute")
+	w.heal()
+	w.replayAll()
+	w.expect(e...)
+	w.drain()
+	w.requireLedger()
 }

@@ -7,6 +7,7 @@ import math
 import threading
 import time
 from collections.abc import Callable
+from typing import NamedTuple
 
 from ._backlog import REPLAY_CHECK
 
@@ -16,12 +17,18 @@ GRACE = 5
 TIMEOUT = 60
 
 
+class Progress(NamedTuple):
+    end: int  # These are sums over the replay topic's partitions.
+    done: int
+    awaits_original: bool = False  # After a restore, that original can be the very event that asks.
+
+
 class ReplayWatch:
     def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
         self.wanted = threading.Event()
         self._now = now
         self._checked = self._changed = -math.inf
-        self._end = self._done = 0
+        self._progress = Progress(0, 0)
 
     def is_under_way(self) -> bool | None:
         """Returns None, and asks for an update, if the last one is too old."""
@@ -29,14 +36,15 @@ class ReplayWatch:
         if now - self._checked > REPLAY_CHECK:
             self.wanted.set()
             return None
-        return now - self._changed < (TIMEOUT if self._done < self._end else GRACE)
+        end, done, awaits_original = self._progress
+        return not awaits_original and now - self._changed < (TIMEOUT if done < end else GRACE)
 
-    def update(self, offsets: tuple[int, int] | None) -> None:
-        """Takes the sums of the replay topic's end offsets and committed ones, or None if Kafka has not answered."""
+    def update(self, found: Progress | None) -> None:
+        """Takes None if Kafka has not answered."""
         now = self._now()
-        if offsets and offsets != (self._end, self._done):
-            self._end, self._done = offsets
-            if self._done < self._end or now - self._checked < GRACE:
+        if found and found != self._progress:
+            self._progress = found
+            if found.done < found.end or now - self._checked < GRACE:
                 self._changed = now
         self._checked = now
         self.wanted.clear()

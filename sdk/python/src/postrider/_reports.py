@@ -26,6 +26,8 @@ def metadata(fields: dict[str, Any], snapshot: Snapshot) -> str:
     if not summary.keys and snapshot.still_for < _STANDING_AFTER:
         return encode(fields)
     partition: dict[str, Any] = {"partition": snapshot.place[1], "keys": summary.keys}
+    if summary.awaits_original:  # It waits for the group's members, so they must not wait for it.
+        partition["awaits_original"] = True
     report = {**fields, "at": _stamp(now), "partitions": [partition]}
     # The oldest event of each kind comes first, so that harmless waits do not crowd out a failure.
     oldest = summary.oldest_of_kinds

@@ -14,6 +14,7 @@ from confluent_kafka.cimpl import NewTopic
 from ._errors import ConsumerError
 from ._partition import Place
 from ._position import NONE, TopicMarks, fields_of, mark_of
+from ._replays import Progress
 from ._settings import DEAD_LETTER_BYTES, KAFKA_TIMEOUT
 
 log = logging.getLogger("postrider")
@@ -68,15 +69,20 @@ class Topics:
             problems += self._create_first_allowed(choices if topic in copies else [NewTopic(topic)])
         return problems
 
-    def replay_offsets(self, group: str) -> tuple[int, int] | None:
-        """Returns the sums of the replay topic's end offsets and of the group's, or None if Kafka does not tell."""
+    def replay_offsets(self, group: str) -> Progress | None:
+        """Returns None if Kafka does not tell."""
         name, admin = f"{group}.replay", self.admin
         try:
             described = self._await(admin.describe_topics(TopicCollection([name]), request_timeout=1)[name])
             partitions = [TopicPartition(name, p.id) for p in described.partitions]
             ends = admin.list_offsets({p: OffsetSpec.latest() for p in partitions}, request_timeout=1)  # type: ignore[no-untyped-call]
             done = self._await(self.committed(partitions, 1))
-            return sum(self._await(end).offset for end in ends.values()), sum(max(p.offset, 0) for p in done)
+            states = (state for p in done for state in fields_of(p.metadata or "").get("partitions", ()))
+            return Progress(
+                sum(self._await(end).offset for end in ends.values()),
+                sum(max(p.offset, 0) for p in done),
+                any(state.get("awaits_original") for state in states),
+            )
         except (ConsumerError, KafkaException):
             return None
 

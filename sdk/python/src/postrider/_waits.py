@@ -27,9 +27,11 @@ class Waits:
     overdue: int = 0
     oldest_of_kinds: Sequence[Blocker] = ()
     oldest: Sequence[Blocker] = ()
+    awaits_original: bool = False  # A replay does.
 
 
 def summarize(blockers: Iterable[Blocker]) -> Waits:
+    blockers = list(blockers)
     waiting = [blocker for blocker in blockers if blocker.waited >= REPORT_AFTER]
     reported = [blocker for blocker in waiting if blocker.record.kind != "behind"]
     kinds: dict[str, Blocker] = {}
@@ -37,7 +39,9 @@ def summarize(blockers: Iterable[Blocker]) -> Waits:
         if _offset(blocker) < _offset(kinds.setdefault(blocker.record.kind, blocker)):
             kinds[blocker.record.kind] = blocker
     overdue = sum(blocker.waited >= OVERDUE_AFTER for blocker in waiting)
-    return Waits(len(reported), overdue, sorted(kinds.values(), key=_offset), nsmallest(10, reported, key=_offset))
+    awaits_original = any(blocker.record.is_replay and blocker.record.kind == "behind" for blocker in blockers)
+    oldest = nsmallest(10, reported, key=_offset)
+    return Waits(len(reported), overdue, sorted(kinds.values(), key=_offset), oldest, awaits_original)
 
 
 def _offset(blocker: Blocker) -> int:

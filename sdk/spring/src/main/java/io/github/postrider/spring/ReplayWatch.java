@@ -15,12 +15,16 @@ final class ReplayWatch {
     // New events stop waiting for a replay that has made no progress for this long.
     static final Duration TIMEOUT = Duration.ofSeconds(60);
 
-    /** The sums of the replay topic's end offsets and of the committed ones. */
-    record Progress(long end, long done) {}
+    /**
+     * The sums of the replay topic's end offsets and of the committed ones.
+     *
+     * @param awaitsOriginal whether a replay does. After a restore, its original can be the very event that asks.
+     */
+    record Progress(long end, long done, boolean awaitsOriginal) {}
 
     private final Supplier<Progress> kafka;
     private final LongSupplier nanoTime;
-    private Progress progress = new Progress(0, 0);
+    private Progress progress = new Progress(0, 0, false);
     private long checked;
     private long changed;
 
@@ -43,7 +47,7 @@ final class ReplayWatch {
             }
             checked = nanoTime.getAsLong();
         }
-        return isWithin(changed, progress.done() < progress.end() ? TIMEOUT : GRACE);
+        return !progress.awaitsOriginal() && isWithin(changed, progress.done() < progress.end() ? TIMEOUT : GRACE);
     }
 
     private boolean isWithin(long time, Duration limit) {

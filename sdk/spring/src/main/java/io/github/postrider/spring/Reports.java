@@ -22,6 +22,8 @@ final class Reports {
     static final int METADATA_BYTES = 1024;
     static final long REPORT_AFTER = Duration.ofSeconds(10).toNanos();
     static final long OVERDUE_AFTER = Duration.ofSeconds(30).toNanos();
+    /** A replay waits for the group's members, so they must not wait for it. */
+    static final String AWAITS_ORIGINAL = ",\"awaits_original\":true";
     // A backlog is reported before a reader can take its offset for that of a consumer that hangs.
     private static final long STANDING_AFTER = Duration.ofSeconds(3).toNanos();
     // Such a name needs no escapes. Readers find any other in the record.
@@ -51,6 +53,8 @@ final class Reports {
         var kinds = new HashSet<String>();
         var ranked = new LinkedHashSet<>(waiting.stream().filter(it -> kinds.add(it.delivery().waitsFor)).toList());
         ranked.addAll(waiting);
+        boolean awaitsOriginal = snapshot.blockers().stream().map(Blocker::delivery)
+                .anyMatch(it -> it.replayed && it.waitsFor.equals(Failure.Kind.AHEAD.word));
         Instant now = Instant.now();
         for (int count = Math.min(ranked.size(), 10); ; count--) {
             String events = ranked.stream().limit(count).sorted(Comparator.comparing(waiting::indexOf))
@@ -58,6 +62,7 @@ final class Reports {
             String report = PREFIX + fields + "\"at\":\"" + now.truncatedTo(SECONDS) + "\",\"dead_letter_topic\":\""
                     + deadTopic + "\",\"partitions\":[{\"partition\":" + snapshot.oldest().partition.partition()
                     + ",\"keys\":" + (waiting.size() + snapshot.unlisted().reported())
+                    + (awaitsOriginal ? AWAITS_ORIGINAL : "")
                     + ",\"events\":[" + events + "]}]}";
             if (report.length() <= METADATA_BYTES || count == 0) {
                 return report;

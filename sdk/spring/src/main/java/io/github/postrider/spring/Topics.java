@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CountDownLatch;
@@ -69,8 +70,10 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
             var ends = admin.listOffsets(latest).all().get(1, TimeUnit.SECONDS);
             var done = admin.listConsumerGroupOffsets(properties.group()).partitionsToOffsetAndMetadata()
                     .get(1, TimeUnit.SECONDS);
+            var offsets = ends.keySet().stream().map(done::get).filter(Objects::nonNull).toList();
             return new ReplayWatch.Progress(ends.values().stream().mapToLong(end -> end.offset()).sum(),
-                    ends.keySet().stream().mapToLong(it -> done.get(it) == null ? 0 : done.get(it).offset()).sum());
+                    offsets.stream().mapToLong(it -> it.offset()).sum(),
+                    offsets.stream().anyMatch(it -> it.metadata().contains(Reports.AWAITS_ORIGINAL)));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             return null;
