@@ -47,7 +47,9 @@ func TestConsumer_AppliedBeforeItIsKnownToBeParked(t *testing.T) {
 			w := small(t, 1, kfake.SeedTopics(1, "g.retry.1"))
 			w.produce(w.events(0, 0, 1, "a")...)
 			w.start(func(o *consumer.Options) {
-				fence(w, o)
+				if fence(w, o); name == "table" { // With positions, the copy would wait for its row.
+					o.OffsetLost = consumer.ContinueOnLoss
+				}
 				o.Kafka = append(o.Kafka, kgo.WithHooks(onAnswer(func() {
 					w.await("the event has come back", func() bool { return w.committed("g.retry.1", 0) == 1 })
 				})))
