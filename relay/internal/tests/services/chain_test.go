@@ -28,12 +28,12 @@ type chain struct {
 }
 
 // TestChain_AppliesEachEventOnceAndInOrder draws faults from a seed, in any overlap. The seed fixes the steps, but not
-// where they meet the services. POSTRIDER_CHAIN_SEEDS sets the number of seeds.
+// where they meet the services. POSTRIDER_TEST_CHAIN_SEEDS sets the number of seeds.
 func TestChain_AppliesEachEventOnceAndInOrder(t *testing.T) {
 	tier.Wide(t)
 	t.Parallel()
 	seeds := tier.Pick(2, 6)
-	if text := os.Getenv("POSTRIDER_CHAIN_SEEDS"); text != "" {
+	if text := os.Getenv("POSTRIDER_TEST_CHAIN_SEEDS"); text != "" {
 		var err error
 		seeds, err = strconv.Atoi(text)
 		require.NoError(t, err)
