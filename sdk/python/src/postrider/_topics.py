@@ -77,7 +77,7 @@ class Topics:
             partitions = [TopicPartition(name, p.id) for p in described.partitions]
             ends = admin.list_offsets({p: OffsetSpec.latest() for p in partitions}, request_timeout=1)  # type: ignore[no-untyped-call]
             done = self._await(self.committed(partitions, 1))
-            states = (state for p in done for state in fields_of(p.metadata or "").get("partitions", ()))
+            states = (state for p in done for state in fields_in(p).get("partitions", ()))
             return Progress(
                 sum(self._await(end).offset for end in ends.values()),
                 sum(max(p.offset, 0) for p in done),
