@@ -3,8 +3,6 @@
 import hashlib
 import re
 import uuid
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 from sqlalchemy import Connection
 
@@ -18,34 +16,38 @@ class Cause:
     """One attempt at an event."""
 
     def __init__(self, record: Record) -> None:
-        self._record = record
+        self.record = record
         self._counts: dict[tuple[str, str, str], int] = {}
 
     def next_id(self, event_type: str, aggregate_type: str, aggregate_id: str) -> str:
         names = event_type, aggregate_type, aggregate_id
         count = self._counts[names] = self._counts.get(names, -1) + 1
-        texts = self._record.group, self._record.id, *names, str(count)
+        texts = self.record.group, self.record.id, *names, str(count)
         data = bytearray(hashlib.sha256("\0".join(texts).encode()).digest()[:16])
-        if timed := _UUID7.fullmatch(self._record.id):
+        if timed := _UUID7.fullmatch(self.record.id):
             data[:6] = bytes.fromhex(timed[1] + timed[2])
         data[6], data[8] = data[6] & 0x0F | (0x70 if timed else 0x80), data[8] & 0x3F | 0x80
         return str(uuid.UUID(bytes=bytes(data)))
 
 
 def cause_of(connection: Connection) -> Cause | None:
-    return connection.info.get(_KEY)
+    """A position or a business key can come again with another event, whose follow-ups would then be dropped."""
+    cause: Cause | None = connection.info.get(_KEY)
+    return cause if cause and cause.record.has_producers_id else None
 
 
 def set_cause(connection: Connection, record: Record) -> None:
-    """A position or a business key can come again with another event, whose follow-ups would then be dropped."""
-    connection.info[_KEY] = Cause(record) if record.has_producers_id else None
+    connection.info[_KEY] = Cause(record)
 
 
-@contextmanager
-def handlers_on(connection: Connection) -> Iterator[None]:
+class handlers_on:  # noqa: N801 - Each event passes it, and contextmanager is slower.
     """Ends a cause with its transaction, because the connection goes back to the service's pool."""
-    info = connection.info
-    try:
-        yield
-    finally:
-        info.pop(_KEY, None)
+
+    def __init__(self, connection: Connection) -> None:
+        self._info = connection.info
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, *_: object) -> None:
+        self._info.pop(_KEY, None)

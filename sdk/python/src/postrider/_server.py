@@ -8,7 +8,8 @@ from sqlalchemy import Connection
 from ._errors import OutageError
 from ._inbox_sql import as_text, quoted_schema, run
 
-POSTGRES_START = "CAST(EXTRACT(EPOCH FROM pg_postmaster_start_time()) * 1000 AS bigint)"
+# Each event asks for this. EXTRACT would compute it as a numeric, which is slower.
+POSTGRES_START = "CAST(date_part('epoch', pg_postmaster_start_time()) * 1000 AS bigint)"
 # A dump adds the key after the rows. Until then, the table looks as if a test had emptied it.
 _POSTGRES = (
     f"SELECT {POSTGRES_START}, (SELECT oid FROM pg_database WHERE datname = current_database()), oid FROM pg_class "
