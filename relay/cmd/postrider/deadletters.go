@@ -39,7 +39,7 @@ type letterFlags struct {
 	groupTopic   string // found by withLetters
 	topic, group string
 	filter       deadletters.Filter
-	since        time.Duration
+	since        duration.Bound
 	limit        int
 	status       []string
 }
@@ -59,7 +59,7 @@ func (f *letterFlags) register(cmd *cobra.Command, limit int) {
 	fl.StringVar(&f.filter.Class, "class", "", "filter by failure class: "+strings.Join(ops.DeadLetterClasses, ", "))
 	fl.StringSliceVar(&f.status, "status", nil, "filter by state: open, replayed or discarded (default open)")
 	fl.StringVar(&f.filter.Error, "error", "", "filter by text in the error")
-	fl.Var(duration.NewAge(&f.since), "since", "maximum age by the local clock, such as 7d, or a time")
+	fl.Var(&f.since, "since", "select records written from this time on, or within an age such as 7d")
 	fl.IntVar(&f.limit, "limit", limit, "maximum number of records")
 }
 
@@ -83,11 +83,8 @@ func (f *letterFlags) read(ids []string) (deadletters.Filter, error) {
 		}
 		out.States = append(out.States, state)
 	}
-	if f.since < 0 {
-		return out, &usageError{thing: "--since", reason: "cannot be negative", next: "use a duration such as 24h"}
-	}
-	if f.since > 0 {
-		out.Since = time.Now().Add(-f.since)
+	if out.Since = f.since.At(time.Now()); out.Since.After(time.Now()) {
+		return out, errFutureSince
 	}
 	return out, nil
 }
@@ -95,7 +92,7 @@ func (f *letterFlags) read(ids []string) (deadletters.Filter, error) {
 // selective says whether anything narrows the choice within the topic.
 func (f *letterFlags) selective(ids []string) bool {
 	x := f.filter
-	return len(ids) > 0 || x.Type+x.Key+x.Topic+x.Class+x.Error != "" || len(f.status) > 0 || f.since > 0
+	return len(ids) > 0 || x.Type+x.Key+x.Topic+x.Class+x.Error != "" || len(f.status) > 0 || !f.since.IsZero()
 }
 
 func (f *letterFlags) topicName() string { return cmp.Or(f.topic, f.groupTopic) }

@@ -131,7 +131,7 @@ func TestDeadLetters_BadFlags(t *testing.T) {
 	}{
 		{"deadletters list", exitUsage, "--group: is required\n  pass the consumer group, or use --topic for a dead-letter topic"},
 		{"deadletters list --group points --limit 0", exitUsage, "--limit: must be at least 1"},
-		{"deadletters list --group points --since -1h", exitUsage, "--since: cannot be negative"},
+		{"deadletters list --group points --since -1h", exitUsage, "--since: not a time"},
 		{"deadletters list --group points --class permament", exitUsage, "--class: unknown class \"permament\"\n  use permanent, retriable, panic, undecodable, no-id, behind"},
 		{"deadletters show --group points", exitUsage, "needs an argument"},
 		{"deadletters discard --group points", exitUsage, "no records selected\n  pass event ids"},

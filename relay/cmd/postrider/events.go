@@ -17,7 +17,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/credential"
-	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 func eventsCommand(c *cli) *cobra.Command {
@@ -44,9 +43,14 @@ func (f *eventFlags) register(cmd *cobra.Command, limit int) {
 	fl.StringVar(&f.filter.AggregateType, "aggregate-type", "", "filter by aggregate type")
 	fl.StringVar(&f.filter.Key, "key", "", "filter by message key, or aggregate id if there is no key")
 	fl.StringVar(&f.filter.Topic, "topic", "", "filter by the topic column")
-	fl.Var(duration.NewAge(&f.filter.Since), "since", "maximum age by the database's clock, such as 7d, or a time")
+	registerPeriod(cmd, &f.filter.Period)
 	fl.StringVar(&f.filter.Error, "error", "", "filter by text in the last error")
 	fl.IntVar(&f.filter.Limit, "limit", limit, "maximum number of events")
+}
+
+func registerPeriod(cmd *cobra.Command, p *event.Period) {
+	cmd.Flags().Var(&p.Since, "since", "select events created or published from this time on, or within an age such as 7d")
+	cmd.Flags().Var(&p.Until, "until", "select events created before this time or age")
 }
 
 // read checks the flags; ids are the command's arguments.
@@ -63,11 +67,13 @@ func (f *eventFlags) read(ids []string) (event.Filter, error) {
 	if out.Limit < 1 {
 		return out, &usageError{thing: "--limit", reason: "must be at least 1"}
 	}
-	if out.Since < 0 {
-		return out, &usageError{thing: "--since", reason: "cannot be negative", next: "use a duration such as 24h"}
+	if out.Period.Since.Time.After(time.Now()) {
+		return out, errFutureSince
 	}
 	return out, nil
 }
+
+var errFutureSince = &usageError{thing: "--since", reason: "is in the future", next: "a time without a zone is in UTC"}
 
 // selective says whether anything narrows the choice.
 func (f *eventFlags) selective(ids []string) bool {

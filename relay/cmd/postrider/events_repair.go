@@ -126,7 +126,7 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 			case res.Done+res.Skipped == 0 && res.After == "":
 				c.explainTopicFilter(filter)
 			case res.After != "":
-				c.talk("more events match; to continue, repeat the command with --after %s", shellquote.Word(res.After))
+				c.talk("more events match; to continue, repeat the command with %s--after %s", fixedAges(filter.Period, res.Period), shellquote.Word(res.After))
 			case res.More && res.DryRun:
 				c.talk("more events match than --limit %d; raise it to count them", filter.Limit)
 			case res.More && err == nil:
@@ -150,4 +150,15 @@ func repairLine(res ops.Repair, outcome string) string {
 		line += " (not in an eligible state)"
 	}
 	return line
+}
+
+// fixedAges returns the flags that replace a period's ages, which would have moved past some events.
+func fixedAges(asked, fixed event.Period) (flags string) {
+	if asked.Since.Age > 0 {
+		flags += "--since " + fixed.Since.String() + " "
+	}
+	if asked.Until.Age > 0 {
+		flags += "--until " + fixed.Until.String() + " "
+	}
+	return flags
 }

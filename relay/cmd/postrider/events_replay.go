@@ -32,7 +32,7 @@ func eventsReplayCommand(c *cli) *cobra.Command {
 			"An inbox drops those that it has recorded, unless you delete their inbox rows first.\n" +
 			"If a group has dead-lettered an event, replay its dead letter instead: Postrider's consumers drop a new copy.",
 		Example: "  postrider events replay --type OrderCreated --since 2h --dry-run\n" +
-			"  postrider events replay --since 2h --rate 500/s --reason 'topic was recreated'",
+			"  postrider events replay --since 2026-03-01T12:00Z --until 2026-03-01T14:00Z --rate 500/s --reason 'topic was recreated'",
 		PreRunE: func(*cobra.Command, []string) (err error) {
 			if options.Wait <= 0 {
 				return &usageError{thing: "--wait", reason: "must be positive", next: "use a duration such as 5m"}

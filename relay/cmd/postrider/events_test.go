@@ -319,7 +319,8 @@ func TestEvents_BadFlags(t *testing.T) {
 		{"events show", "needs an argument"},
 		{"events retry --status DEAD --key= --yes", "--key: is empty\n  pass a value"},
 		{"events retry --status= --type OrderCreated --yes", "--status: is empty"},
-		{"events discard --status DEAD --since -24h --reason old --yes", "--since: cannot be negative"},
+		{"events discard --status DEAD --since -24h --reason old --yes", "--since: not a time"},
+		{"events list --since 2999-01-01", "--since: is in the future"},
 		{"inbox prune --group points --older-than 30d --topics=", "--topics: is empty"},
 	} {
 		code, _, errOut := d.do(t, strings.Fields(c.args)...)

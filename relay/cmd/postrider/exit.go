@@ -227,6 +227,8 @@ func flagError(cmd *cobra.Command, err error) error {
 // kindOf says for people what a flag takes.
 func kindOf(f *pflag.Flag) string {
 	switch kind := f.Value.Type(); kind {
+	case "time":
+		return "time such as 2026-03-01T12:00Z, or an age such as 24h"
 	case "float64":
 		return "number"
 	case "bool":

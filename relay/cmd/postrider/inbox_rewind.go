@@ -50,11 +50,10 @@ func (r *inboxRewind) time() (time.Time, error) {
 	if r.to == "oldest" {
 		return time.Time{}, nil
 	}
-	at, isTime := duration.ParseTime(r.to)
-	if age, err := duration.Parse(r.to); !isTime && err == nil {
-		at, isTime = time.Now().Add(-age), true
-	}
-	if !isTime || at.After(time.Now()) {
+	var bound duration.Bound
+	err := bound.Set(r.to)
+	at := bound.At(time.Now())
+	if err != nil || at.IsZero() || at.After(time.Now()) {
 		return at, &usageError{thing: "--to", reason: "needs a past time", next: "pass a time such as 2027-01-04T05:30:00Z, an age such as 6h, or oldest"}
 	}
 	return at, nil

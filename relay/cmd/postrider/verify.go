@@ -14,14 +14,14 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
-	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 type verifyFlags struct {
-	since, until, reason string
-	limit                int
-	repair, dryRun, yes  bool
+	period              event.Period
+	reason              string
+	limit               int
+	repair, dryRun, yes bool
 }
 
 func verifyCommand(c *cli) *cobra.Command {
@@ -41,8 +41,7 @@ func verifyCommand(c *cli) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context(), c) },
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.since, "since", "", "check rows created from this age or time on, such as 24h or 2026-03-01T12:00:00Z (default all)")
-	fl.StringVar(&f.until, "until", "", "check rows created before this age or time")
+	registerPeriod(cmd, &f.period)
 	fl.IntVar(&f.limit, "limit", 1000, "maximum findings of each kind to list, and events to repair")
 	fl.BoolVar(&f.repair, "repair", false, "queue the missing events to be sent again")
 	fl.StringVar(&f.reason, "reason", "verify --repair", "reason to store in the audit table")
@@ -51,28 +50,7 @@ func verifyCommand(c *cli) *cobra.Command {
 	return cmd
 }
 
-func parseBound(flag, text string) (verify.Bound, error) {
-	if text = strings.TrimSpace(text); text == "" {
-		return verify.Bound{}, nil
-	}
-	if text == "now" {
-		text = "0s"
-	}
-	if age, err := duration.Parse(text); err == nil && age >= 0 {
-		return verify.Bound{Age: max(age, 1)}, nil
-	}
-	if t, ok := duration.ParseTime(text); ok {
-		return verify.Bound{Time: t}, nil
-	}
-	return verify.Bound{}, &usageError{thing: flag, reason: "not an age or a time", next: "use a value such as 24h, 2026-03-01 or 2026-03-01T12:00:00+08:00"}
-}
-
 func (f *verifyFlags) run(ctx context.Context, c *cli) error {
-	since, errSince := parseBound("--since", f.since)
-	until, errUntil := parseBound("--until", f.until)
-	if err := errors.Join(errSince, errUntil); err != nil {
-		return err
-	}
 	if f.limit < 1 {
 		return &usageError{thing: "--limit", reason: "must be at least 1"}
 	}
@@ -81,7 +59,7 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(80 << 20))
 	}
 	return c.withChecker(ctx, func(cfg *store.Target, store store.Outbox, checker *verify.Checker) error {
-		report, err := checker.Verify(ctx, store, verify.Options{Since: since, Until: until, Limit: f.limit})
+		report, err := checker.Verify(ctx, store, verify.Options{Period: f.period, Limit: f.limit})
 		if err != nil {
 			return indexAdvice(ctx, err, store, func(t *sqlstore.Admin) string { return t.Columns.CreatedAt })
 		}

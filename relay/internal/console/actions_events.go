@@ -105,22 +105,21 @@ func (s *Server) runRepair(ctx context.Context, repair *ops.Plan, query url.Valu
 		Audit: ops.Audit{Table: s.Config.Table().Name, Actor: x.Actor, Reason: x.Reason},
 		Progress: func(done int64, _ int, waiting bool) {
 			if x.Progress(done, waiting); !waiting {
-				x.Checkpoint(remaining(query, repair.ContinueAfter(done)))
+				x.Checkpoint(remaining(query, repair.Period, repair.ContinueAfter(done)))
 			}
 		},
 		Logger: s.Log, Warn: x.Warn, Grace: jobShutdownWait / 2,
 	}})
-	return outcome{Done: res.Done, AuditID: res.AuditID, EventIDs: repair.FirstEventIDs(), Remaining: remaining(query, res.After)}, err
+	return outcome{Done: res.Done, AuditID: res.AuditID, EventIDs: repair.FirstEventIDs(), Remaining: remaining(query, repair.Period, res.After)}, err
 }
 
 // remaining returns the query for the events that a replay has not reached, or "" if after is.
-func remaining(query url.Values, after string) string {
+func remaining(query url.Values, period event.Period, after string) string {
 	if after == "" {
 		return ""
 	}
-	// The row replaces since as the lower bound: by the time a replay continues, that window has moved past some events.
 	rest := maps.Clone(query)
-	rest.Del("since")
+	maps.Copy(rest, ops.FilterValues(event.Filter{Period: period})) // By the time a replay continues, an age has moved past some events.
 	rest.Set("after", after)
 	rest.Set("status", string(event.StateSent))
 	return rest.Encode()

@@ -126,7 +126,8 @@ func TestReplayWarnsAboutOrderAndContinuesPastItsLimit(t *testing.T) {
 	j := f.finish(f.plan("replay?key=k&limit=2&since=1h"))
 	f.get("/audit").want(200, "/jobs/"+j.ID)
 	f.get("/jobs/"+j.ID).want(200, "2 of 2", "/actions/replay?after=2&amp;key=k")
-	f.exec("UPDATE outbox_events SET status = 'SENT', created_at = '2020-01-01T00:00:00.000Z'")
+	require.Regexp(t, `&since=20[^&]+Z&`, j.Remaining, "an age would move past some events")
+	f.exec("UPDATE outbox_events SET status = 'SENT'")
 	require.Empty(t, f.finish(f.plan("replay?"+j.Remaining)).Remaining)
 	require.Equal(t, "e3", f.query("SELECT group_concat(event_id) FROM outbox_events WHERE status = 'FAILED'"))
 }

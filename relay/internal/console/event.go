@@ -145,7 +145,7 @@ func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row
 	if t.Row = new(ops.EventOf(row)); row.Payload != nil {
 		t.PayloadBytes = new(len(row.Payload))
 	}
-	t.Replayed = sqlstore.Replayed(&row.Event)
+	t.Replayed = event.Replayed(&row.Event)
 	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(blockerTimeout))
 	defer cancel()
 	var err error

@@ -136,8 +136,10 @@ func (s *Server) describeEventList(r *http.Request, list eventList) eventsView {
 		}
 	}
 	v.Bulk = s.repairLinks(event.Filter{}, true, shown...)
-	if typed := r.URL.Query().Get("since"); query.Has("since") {
-		query.Set("since", typed)
+	for _, name := range []string{"since", "until"} {
+		if query.Has(name) {
+			query.Set(name, r.URL.Query().Get(name))
+		}
 	}
 	if list.filter.Limit != defaultEventLimit {
 		query.Set("limit", strconv.Itoa(list.filter.Limit))

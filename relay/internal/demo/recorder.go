@@ -13,7 +13,6 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
-	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
 // recorder reads every record of every topic from offset 0, as any reader with read_committed sees
@@ -110,7 +109,7 @@ func (r *recorder) note(rec *kgo.Record, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.next[topicPartition{rec.Topic, rec.Partition}] = rec.Offset + 1
-	if len(progress.Header(rec, sqlstore.ReplayHeader)) > 0 && r.tally.has(out.EventID) {
+	if len(progress.Header(rec, event.ReplayHeader)) > 0 && r.tally.has(out.EventID) {
 		return // a requested duplicate; the verdict still checks that the inboxes skip it
 	}
 	r.records = append(r.records, out)

@@ -479,7 +479,7 @@ func TestRelay_Grace(t *testing.T) {
 		require.Contains(t, text, `"msg":"relaying"`)
 		require.Regexp(t, `"msg":"event is DEAD; an operator must retry or discard it","event_id":"N-1",.*"retry_count":1,"class":"permanent"`, text)
 		require.Regexp(t, `cannot publish: no topic; its events become DEAD if this lasts 1m0s","event_id":"[^"]*",.*"retry_count":0,"class":"unavailable".*"dead_after":"1m0s"`, text)
-		require.Regexp(t, `"msg":"event sent after a failure or replay","event_id":"K-1"`, text)
+		require.Regexp(t, `"msg":"events sent after a replay, a retry or a wait","events":1,"first_event_id":"K-1"`, text)
 	})
 }
 

@@ -78,6 +78,7 @@ func (b *batchWrite) finish() (resend []*tracked, progressed bool) {
 		}
 	}
 	b.markReturned()
+	b.sender.reportRequeued(b.outs)
 	slices.SortFunc(b.failed, func(x, y failedEvent) int { return cmp.Compare(x.event.order.Seq, y.event.order.Seq) })
 	slices.SortFunc(b.resend, func(x, y *tracked) int { return cmp.Compare(x.order.Seq, y.order.Seq) })
 	for _, r := range b.failed {

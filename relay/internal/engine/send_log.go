@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -13,12 +14,30 @@ import (
 func (s *sender) reportSent(e *tracked, r event.Receipt, now, started time.Time) {
 	s.o.Hooks.Sent(e.Event, r, s.latencies.acked(e, now), now.Sub(started))
 	level, message := slog.LevelDebug, "event sent"
-	if e.RetryCount > 0 || e.State == event.StateFailed {
-		level, message = slog.LevelInfo, "event sent after a failure or replay"
+	if e.RetryCount > 0 && !isRequeued(e) {
+		level, message = slog.LevelInfo, "event sent after a failure"
 	}
 	if s.o.Logger.Enabled(context.Background(), level) {
 		s.o.Logger.Log(context.Background(), level, message, append(eventAttrs(e, e.RetryCount),
 			"topic", r.Topic, "partition", r.Partition, "offset", r.Offset)...)
+	}
+}
+
+// isRequeued reports whether the event was replayed or retried by an operator, or has waited for its topic. Such events come in thousands.
+func isRequeued(e *tracked) bool {
+	return e.State == event.StateFailed && (e.RetryCount == 0 || event.Replayed(e.Event))
+}
+
+// reportRequeued logs one line for those among a batch's acknowledged events.
+func (s *sender) reportRequeued(acked []pendingMark) {
+	first, n := "", 0
+	for i := range acked {
+		if e := acked[i].event; isRequeued(e) {
+			first, n = cmp.Or(first, e.ID), n+1
+		}
+	}
+	if n > 0 {
+		s.o.Logger.Info("events sent after a replay, a retry or a wait", "events", n, "first_event_id", first)
 	}
 }
 

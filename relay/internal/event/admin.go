@@ -46,10 +46,10 @@ type Filter struct {
 	AggregateType string
 	Key           string
 	Topic         string
-	Since         time.Duration // created within this long before the database's now
-	Error         string        // substring of last_error
-	Limit         int           // defaults to 50
-	After         RowID         // keyset: rows after this one, in ascending order
+	Period        Period // Ages count from the database's clock.
+	Error         string // substring of last_error
+	Limit         int    // defaults to 50
+	After         RowID  // keyset: rows after this one, in ascending order
 }
 
 // EventRow is one row for people: every column but the payload, unless asked for.

@@ -35,7 +35,7 @@ func BrowseEvents(ctx context.Context, store store.Outbox, f event.Filter, curso
 // UnmappedFilters returns the set of filter parameters for which the table has no column.
 func UnmappedFilters(ctx context.Context, store store.Outbox) map[string]bool {
 	table := store.Queue().SQL()
-	unmapped := map[string]bool{"since": table.Rejects(ctx, event.Filter{Since: time.Hour})}
+	unmapped := map[string]bool{"since": table.Rejects(ctx, event.Filter{Period: event.Between(time.Now(), time.Time{})})}
 	var probe event.Filter
 	for name, field := range textFilters(&probe) {
 		*field = "x"

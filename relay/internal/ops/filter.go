@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay/internal/event"
@@ -20,10 +21,14 @@ var FilterStates = []event.State{event.StateNew, event.StateScheduled, event.Sta
 // FilterStateNames lists FilterStates for help and error messages.
 const FilterStateNames = "NEW, SENDING, SENT, FAILED, DEAD, DISCARDED, SCHEDULED (new, due later), AHEAD (new, dated in the future), ABANDONED (expired claim) or UNKNOWN"
 
-var filterParameters = []string{"id", "status", "type", "aggregate_type", "key", "topic", "since", "error", "limit"}
+var filterParameters = []string{"id", "status", "type", "aggregate_type", "key", "topic", "since", "until", "error", "limit"}
 
 func textFilters(f *event.Filter) map[string]*string {
 	return map[string]*string{"type": &f.Type, "aggregate_type": &f.AggregateType, "key": &f.Key, "topic": &f.Topic, "error": &f.Error}
+}
+
+func timeFilters(f *event.Filter) map[string]*duration.Bound {
+	return map[string]*duration.Bound{"since": &f.Period.Since, "until": &f.Period.Until}
 }
 
 // ParseFilter reads a filter from query parameters, skipping empty values. paging names the caller's other
@@ -74,8 +79,9 @@ func setFilter(f *event.Filter, name, value string) (err error) {
 				f.States = append(f.States, state)
 			}
 		}
-	case "since":
-		if f.Since, err = duration.ParseAge(value); err != nil || f.Since <= 0 {
+	case "since", "until":
+		// A period that begins now or later is a slip, because it selects nothing.
+		if since := &f.Period.Since; timeFilters(f)[name].Set(value) != nil || since.Age == 1 || since.Time.After(time.Now()) {
 			return badFilter(name, "is not a positive duration or a past time", "use a duration such as 30m, 24h or 7d, or a time such as 2026-03-01T12:00Z")
 		}
 	case "limit":
@@ -103,8 +109,10 @@ func FilterValues(f event.Filter) url.Values {
 	for _, id := range f.EventIDs {
 		query.Add("id", id)
 	}
-	if f.Since > 0 {
-		query.Set("since", f.Since.String())
+	for name, bound := range timeFilters(&f) {
+		if !bound.IsZero() {
+			query.Set(name, bound.String())
+		}
 	}
 	var states []string
 	for _, state := range f.States {

@@ -64,8 +64,9 @@ type Repair struct {
 	AuditID    string `json:"audit_id,omitempty"`
 	After      string `json:"after,omitempty"` // the row after which an unfinished replay continues
 
-	More    bool    `json:"-"` // more events match than the limit allows
-	Refused []error `json:"-"` // a *event.SetupError for each event selected by id that cannot be changed
+	Period  event.Period `json:"-"` // a replay's, as times, so that it can continue
+	More    bool         `json:"-"` // more events match than the limit allows
+	Refused []error      `json:"-"` // a *event.SetupError for each event selected by id that cannot be changed
 }
 
 // Retry makes the matching FAILED, DEAD and abandoned events due now. An empty filter matches all of them.
@@ -216,7 +217,7 @@ func (r *repair) changeListed(ctx context.Context, p *Plan, res *Repair) error {
 	batchCtx, cancel := r.batchContext(ctx)
 	defer cancel()
 	byID := p.filter
-	byID.Since, byID.After = 0, "" // the window has moved since the events were listed
+	byID.Period, byID.After = event.Period{}, "" // the window has moved since the events were listed
 	for batch := range slices.Chunk(p.ids, repairBatch) {
 		if err := context.Cause(ctx); err != nil {
 			return err

@@ -54,7 +54,14 @@ func (r *repair) planReplay(ctx context.Context, filter event.Filter) (*Plan, er
 	if _, err := r.store.Table(ctx); err != nil {
 		return p, err
 	}
-	filter.States = r.states // p.filter stays as requested, for the audit entry
+	now, err := r.store.Queue().SQL().CurrentTime(ctx)
+	if err == nil {
+		p.Period, err = filter.Period.At(now)
+	}
+	if err != nil {
+		return p, err
+	}
+	filter.States, filter.Period = r.states, p.Period // p.filter stays as requested, for the audit entry
 	ids, first, err := r.selectSent(ctx, filter, p)
 	if err != nil || len(ids) == 0 {
 		return p, err
@@ -72,7 +79,7 @@ func (r *repair) checkAge(ctx context.Context, rows []event.EventRow) error {
 	if !r.NeedsAge || len(rows) == 0 {
 		return nil
 	}
-	cause := "the table has no headers column, or record.headers.deny drops " + sqlstore.ReplayHeader
+	cause := "the table has no headers column, or record.headers.deny drops " + event.ReplayHeader
 	if err := r.store.Can(ctx, store.ReplayHeader); err == nil {
 		i := slices.IndexFunc(rows, func(row event.EventRow) bool { return row.CreatedAt.IsZero() })
 		if i < 0 {
@@ -88,7 +95,7 @@ func (r *repair) checkAge(ctx context.Context, rows []event.EventRow) error {
 }
 
 // selectSent returns the row ids to replay, in order, and the first rows. Selecting them all in advance keeps a
-// slow replay from chasing new events or losing old ones as the --since window moves.
+// slow replay from chasing new events.
 func (r *repair) selectSent(ctx context.Context, filter event.Filter, p *Plan) (ids []string, first []event.EventRow, err error) {
 	res := &p.Repair
 	limit, page := cmp.Or(filter.Limit, math.MaxInt), filter
@@ -98,7 +105,6 @@ func (r *repair) selectSent(ctx context.Context, filter event.Filter, p *Plan) (
 	if !byID {
 		chunks = [][]string{nil}
 	}
-	started := time.Now()
 	for _, chunk := range chunks {
 		page.EventIDs, page.After = chunk, ""
 		refused, err := r.refusals(ctx, page)
@@ -112,9 +118,6 @@ func (r *repair) selectSent(ctx context.Context, filter event.Filter, p *Plan) (
 		}
 		res.Refused = append(res.Refused, refused...)
 		for page.After = filter.After; byID || len(ids) <= limit; {
-			if filter.Since > 0 {
-				page.Since = filter.Since + time.Since(started)
-			}
 			rows, err := r.store.List(ctx, page)
 			if err != nil {
 				return nil, nil, err

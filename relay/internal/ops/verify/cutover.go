@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -145,7 +144,7 @@ func (c *Checker) sample(ctx context.Context, limit int, result *Comparison) ([]
 			return nil, err
 		}
 		defer func() { _ = outbox.Close() }()
-		err = outbox.Scan(ctx, time.Time{}, time.Time{}, func(row *event.EventRow) error { return rows.add(&row.Event) })
+		err = outbox.Scan(ctx, event.Period{}, func(row *event.EventRow) error { return rows.add(&row.Event) })
 		return rows.events, err
 	}
 	if err := store.WalkSnapshot(ctx, c.cfg, func(row *event.EventRow) bool { return rows.add(&row.Event) == nil }); err != nil {

@@ -13,23 +13,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
-// Bound is one end of a range: a time, or an age by the database clock. The zero value is no bound.
-type Bound struct {
-	Time time.Time
-	Age  time.Duration
-}
-
-func (b Bound) at(now time.Time) time.Time {
-	if b.Age > 0 {
-		return now.Add(-b.Age)
-	}
-	return b.Time
-}
-
 // Options select the rows to verify.
 type Options struct {
-	Since, Until Bound
-	Limit        int // findings listed of each kind
+	Period event.Period
+	Limit  int // findings listed of each kind
 }
 
 // Finding is one event with a problem.
@@ -76,9 +63,9 @@ func (r *Report) Failed() bool { return r.Totals != (Totals{}) || r.Unidentified
 
 // scope says what one pass reads.
 type scope struct {
-	since, until time.Time // of the rows to check
-	margin       int64     // how many milliseconds before the first row the records start
-	neighbors    bool      // The ids of the table's other rows are read too.
+	period    event.Period // of the rows to check
+	margin    int64        // how many milliseconds before the first row the records start
+	neighbors bool         // The ids of the table's other rows are read too.
 }
 
 // Verify compares the sent events of a range with the committed records of their topics.
@@ -90,14 +77,14 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 	if err != nil {
 		return Report{}, err
 	}
-	since, until := o.Since.at(now), o.Until.at(now)
-	if !until.IsZero() && !since.Before(until) {
-		return Report{}, &event.SetupError{Kind: event.SetupUsage, Thing: "--since", Reason: "must be earlier than --until", Fix: "for example: --since 2h --until 1h"}
+	period, err := o.Period.At(now)
+	if err != nil {
+		return Report{}, err
 	}
 	if err := c.cfg.Cluster.Reach(ctx); err != nil {
 		return Report{}, err
 	}
-	x := scope{since: since, until: until, margin: clockSkew}
+	x := scope{period: period, margin: clockSkew}
 	report, err := c.pass(ctx, table, x, o.Limit)
 	if err == nil && report.Totals.Missing+report.Unidentified > 0 { // rule out a wrong clock, and expiry during the first pass
 		x.margin = zoneSkew
@@ -105,7 +92,7 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 	}
 	// The records of unchecked rows can pass for another producer's. Reading those rows
 	// loads the database, so it waits until it can change the result.
-	if err == nil && report.Unidentified > 0 && (!since.IsZero() || !until.IsZero() || report.Unsent > 0) {
+	if err == nil && report.Unidentified > 0 && (!period.IsZero() || report.Unsent > 0) {
 		x.neighbors = true
 		return c.pass(ctx, table, x, o.Limit)
 	}
@@ -128,7 +115,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 	}
 	m.byTime = rows.SQL().OrderedByTime()
 	earliest, unconfirmed, rule := map[*topic]int64{}, false, mapping.ScheduleRule(c.cfg.Table())
-	err = table.Scan(ctx, x.since, x.until, func(row *event.EventRow) error {
+	err = table.Scan(ctx, x.period, func(row *event.EventRow) error {
 		if row.State != event.StateSent {
 			m.Unsent++
 			unconfirmed = unconfirmed || row.Status == store.Unconfirmed
@@ -161,12 +148,16 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 		return Report{}, err
 	}
 	// A service that writes in another zone than the session's moves its rows out of the range.
-	if bounded := !x.since.IsZero() || !x.until.IsZero(); bounded && m.Checked+m.Unsent == 0 && rows.SQL().ZoneAssumed {
+	if !x.period.IsZero() && m.Checked+m.Unsent == 0 && rows.SQL().ZoneAssumed {
 		m.rangeUnknown = true
 		m.Notes = append(m.Notes, "no row was found in this range, but the table's times have no zone, so the check fails; "+
 			"set outbox.time_zone to the zone in which the service writes them")
 	}
+	since := x.period.Since.Time
 	for t, first := range earliest {
+		if created := time.UnixMilli(first); created.Before(since) { // It was published long after its creation.
+			since = created
+		}
 		if !t.exists() {
 			m.Notes = append(m.Notes, fmt.Sprintf("topic %q does not exist; check the routes and kafka.bootstrap.servers", t.Topic))
 		}
@@ -177,7 +168,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 			return Report{}, err
 		}
 	}
-	if err := c.readNeighbors(ctx, table, x, m); err != nil {
+	if err := c.readNeighbors(ctx, table, x, since, m); err != nil {
 		return Report{}, err
 	}
 	if unconfirmed {
@@ -190,15 +181,14 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 }
 
 // readNeighbors covers the same time as the records. It follows them, so that it sees the row of each.
-func (c *Checker) readNeighbors(ctx context.Context, table store.Outbox, x scope, m *matcher) error {
+func (c *Checker) readNeighbors(ctx context.Context, table store.Outbox, x scope, since time.Time, m *matcher) error {
 	if !x.neighbors {
 		return nil
 	}
-	since := x.since
 	if !since.IsZero() {
 		since = since.Add(-time.Duration(x.margin) * time.Millisecond)
 	}
-	return table.Scan(ctx, since, time.Time{}, func(row *event.EventRow) error {
+	return table.Scan(ctx, event.Between(since, time.Time{}), func(row *event.EventRow) error {
 		if to, failure := c.destination(row); failure == nil && row.ID != "" && c.topics[to.Topic] != nil {
 			return m.addNeighbor(to.Topic, row.ID)
 		}

@@ -3,7 +3,6 @@ package mysql
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -36,8 +35,8 @@ func (l *layout) dialect() sqlstore.Dialect {
 			}
 			return micros
 		},
-		Since: func(d time.Duration) string {
-			return fmt.Sprintf("%s >= NOW(6) - INTERVAL %d MICROSECOND", col(l.cols.CreatedAt), d.Microseconds())
+		Compare: func(column, operator string, micros int64) string {
+			return fmt.Sprintf("%s %s FROM_UNIXTIME(%d * 0.000001)", col(column), operator, micros)
 		},
 		EventID: l.eventID(),
 		EventIDs: func(ids []string, bind func(any) string) string {

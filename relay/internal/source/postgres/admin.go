@@ -100,8 +100,8 @@ func (l *layout) dialect() sqlstore.Dialect {
 		Micros: func(column string) string {
 			return fmt.Sprintf("CASE WHEN isfinite(%s) THEN %s END", quote(column), micros("least("+l.instant(column)+", '9999-12-31')"))
 		},
-		Since: func(d time.Duration) string {
-			return quote(l.cols.CreatedAt) + " >= " + l.local(l.cols.CreatedAt, fmt.Sprintf("(statement_timestamp() - %d * interval '1 microsecond')", d.Microseconds()))
+		Compare: func(column, operator string, micros int64) string {
+			return quote(column) + " " + operator + " " + l.local(column, "TIMESTAMPTZ "+lit(time.UnixMicro(micros).UTC().Format(time.RFC3339Nano)))
 		},
 		EventID: l.eventID(), EventIDs: l.hasEventID,
 		PrependError: func(note string) string {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -15,7 +14,9 @@ func (s *tableDriver) describe(a *sqlstore.Admin) {
 	l := s.layout()
 	a.Dialect, a.Indexes = l.dialect(), l.indexes()
 	a.ScheduleIndex = l.offerScheduleIndex()
-	a.KeyTerm, a.CreatedTerm = l.key, columnMillis(col(l.cols.CreatedAt))
+	a.KeyTerm, a.TimeTerm = l.key, func(column string) string {
+		return strings.ReplaceAll(columnMillis(col(column)), "\n", " ") // Each line of advice is a remedy of its own.
+	}
 }
 
 // windowRows is how far on each side of the first new row admin commands look for rows outside the retry index.
@@ -49,8 +50,8 @@ func (l *layout) dialect() sqlstore.Dialect {
 		Contains: "instr", Text: text,
 		Micros: func(column string) string { return columnMillis(col(column)) + " * 1000" },
 		Clock:  func(column string) string { return l.clocks[column].at("'now'", "") },
-		Since: func(d time.Duration) string {
-			return fmt.Sprintf("%s >= %s - %d", columnMillis(col(l.cols.CreatedAt)), now, d.Milliseconds())
+		Compare: func(column, operator string, micros int64) string {
+			return fmt.Sprintf("%s %s %d", columnMillis(col(column)), operator, micros/1000)
 		},
 		EventID: l.eventID,
 		EventIDs: func(ids []string, bind func(any) string) string {

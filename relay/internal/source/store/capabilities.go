@@ -50,7 +50,7 @@ var capabilities = [...]capability{
 	ReplayHeader: {operation: "`events replay` without `--no-header`", fix: "if no inbox was pruned of these events, pass --no-header",
 		needs: "a `created_at` value, and a `headers` column, a companion table or a parked table",
 		byTable: func(cfg *config.Config, t *sqlstore.Admin) bool {
-			return (cfg.LogOnly() || t.KeepsReplayHeader()) && !credential.Match(cfg.Record.Headers.Deny, sqlstore.ReplayHeader)
+			return (cfg.LogOnly() || t.KeepsReplayHeader()) && !credential.Match(cfg.Record.Headers.Deny, event.ReplayHeader)
 		}},
 	SelectByAge: {operation: "`--since`, `retention.sent`", needs: "a time column", fix: "set outbox.columns.created_at, or remove retention.sent",
 		byTable: func(_ *config.Config, t *sqlstore.Admin) bool {

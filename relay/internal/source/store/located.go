@@ -124,7 +124,7 @@ func (s topicSearch) readPages(ctx context.Context, kind lineage.Search, report 
 // mayBeReplay reports whether an operator may have asked for a published row to be sent again. Some tables keep no trace
 // of the first send. There a replay shows only as a FAILED row without a failure, and a duplicate is better than dropping it.
 func mayBeReplay(row *event.EventRow) bool {
-	if row.Receipt != nil || !row.SentAt.IsZero() || sqlstore.Replayed(&row.Event) {
+	if row.Receipt != nil || !row.SentAt.IsZero() || event.Replayed(&row.Event) {
 		return true
 	}
 	noError := row.LastError == "" || row.LastError == redirect.With("", redirect.Topic(row.LastError))

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
@@ -254,12 +253,12 @@ func (l *logOnly) Get(ctx context.Context, eventID string) (event.EventRow, bool
 	return rows[0], true, err
 }
 
-func (l *logOnly) Scan(ctx context.Context, since, until time.Time, visit func(*event.EventRow) error) error {
+func (l *logOnly) Scan(ctx context.Context, p event.Period, visit func(*event.EventRow) error) error {
 	table, err := l.outboxRows(ctx)
 	if err != nil {
 		return err
 	}
-	scan := func(visit func(*event.EventRow) error) error { return table.SQL().ScanEvents(ctx, since, until, visit) }
+	scan := func(visit func(*event.EventRow) error) error { return table.SQL().ScanEvents(ctx, p, visit) }
 	return l.overlaid(ctx, lookupRows, &sentCopies{parked: l.SQL(), all: l.cfg.Record.Timestamp != ""}, scan, visit)
 }
 
@@ -339,8 +338,8 @@ func (l *logOnly) Requeue(ctx context.Context, ids []string, addHeader bool) (do
 				return nil
 			}
 			e := row.Event
-			if e.State, e.RetryCount = event.StateFailed, 0; addHeader && !sqlstore.Replayed(&e) {
-				e.Headers = append(e.Headers, event.Header{Name: sqlstore.ReplayHeader, Value: []byte("true")})
+			if e.State, e.RetryCount = event.StateFailed, 0; addHeader && !event.Replayed(&e) {
+				e.Headers = append(e.Headers, event.Header{Name: event.ReplayHeader, Value: []byte("true")})
 			}
 			if copies, bytes = append(copies, event.EventRow{Event: e, NextRetryAt: now}), bytes+e.Size(); bytes < overlayBytes {
 				return nil

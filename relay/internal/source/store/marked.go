@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
@@ -59,8 +58,8 @@ func (m *marked) Browse(ctx context.Context, f event.Filter, w sqlstore.Window) 
 	return m.SQL().Browse(ctx, f, w)
 }
 
-func (m *marked) Scan(ctx context.Context, since, until time.Time, visit func(*event.EventRow) error) error {
-	return m.SQL().ScanEvents(ctx, since, until, visit)
+func (m *marked) Scan(ctx context.Context, p event.Period, visit func(*event.EventRow) error) error {
+	return m.SQL().ScanEvents(ctx, p, visit)
 }
 
 func (m *marked) Precedes(ctx context.Context, a, b *event.EventRow) (bool, error) {

@@ -96,7 +96,7 @@ func applyMove(ctx context.Context, q Queue, row, parked *event.EventRow) (err e
 	case have == want, have == event.StateUnknown, want == event.StateUnknown:
 		return nil
 	case have == event.StateSent: // a replay
-		_, err = q.SQL().Requeue(ctx, []string{string(row.Row)}, sqlstore.Replayed(&parked.Event))
+		_, err = q.SQL().Requeue(ctx, []string{string(row.Row)}, event.Replayed(&parked.Event))
 		have = event.StateFailed
 	case have == event.StateDiscarded, have == event.StateDead && want != event.StateDiscarded:
 		_, _, err = q.Retry(ctx, self, false)

@@ -69,7 +69,7 @@ func (p *publishedRows) among(ctx context.Context, events []*event.Event) ([]str
 	kept := map[string]bool{} // the id need not be unique
 	for _, e := range events {
 		switch twin := found.of(e); {
-		case twin != nil && twin.State != event.StateSent && (!p.withReplays || !sqlstore.Replayed(&twin.Event)), twin == nil && heldBack(e.State), unpublished[e.ID]:
+		case twin != nil && twin.State != event.StateSent && (!p.withReplays || !event.Replayed(&twin.Event)), twin == nil && heldBack(e.State), unpublished[e.ID]:
 			kept[string(e.Row)] = true
 		case twin == nil && e.State != event.StateSent && p.find != nil:
 			presumed = append(presumed, e)

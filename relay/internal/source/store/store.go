@@ -5,7 +5,6 @@ package store
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
@@ -40,8 +39,8 @@ type Outbox interface {
 	Can(ctx context.Context, op Operation) error
 	// Browse returns a page of events, newest first, for a bounded amount of work.
 	Browse(ctx context.Context, f event.Filter, w sqlstore.Window) (sqlstore.Listing, error)
-	// Scan visits, in sending order and with payloads, the events created in [since, until). A zero time is no bound.
-	Scan(ctx context.Context, since, until time.Time, visit func(*event.EventRow) error) error
+	// Scan visits, in sending order and with payloads, the events of a period.
+	Scan(ctx context.Context, p event.Period, visit func(*event.EventRow) error) error
 	// Precedes reports whether a, which is unsent, comes before b in sending order.
 	Precedes(ctx context.Context, a, b *event.EventRow) (bool, error)
 	// Overtaken returns the row ids of those events, listed oldest first, whose key has a newer sent event.

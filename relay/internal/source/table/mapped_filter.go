@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -52,26 +51,19 @@ func (a adminTable) Candidates(ctx context.Context, f event.Filter) (string, []a
 	if f.Error != "" {
 		parts = append(parts, fmt.Sprintf("(%s <> '' OR %s <> '')", a.col(a.m.Columns.LastError), a.withCompanion("c.last_error")))
 	}
-	if f.Since > 0 {
-		if a.m.Columns.CreatedAt == "" {
-			return "", nil, sqlstore.NotMapped(a.Table, "created_at")
-		}
-		now, err := a.SQL().CurrentTime(ctx)
-		if err != nil {
-			return "", nil, err
-		}
-		parts = append(parts, a.CreatedFrom(now.Add(-f.Since), now))
+	within, err := a.SQL().Within(ctx, f.Period)
+	if err != nil {
+		return "", nil, err
 	}
 	failed, err := a.amongFailed(ctx, f.States)
-	return strings.Join(append(parts, failed), " AND "), nil, err
+	return strings.Join(append(parts, within, failed), " AND "), nil, err
 }
 
-func (a adminTable) CreatedFrom(t, _ time.Time) string {
-	column, micros := a.m.Columns.CreatedAt, fmt.Sprint(max(t.UnixMicro(), 0))
+func (a adminTable) CompareTime(column, operator string, micros int64) string {
 	if _, untyped := a.formats[column]; untyped {
-		return a.micros(column) + " >= " + micros
+		return fmt.Sprint(a.micros(column), " ", operator, " ", micros)
 	}
-	return a.col(column) + " >= " + a.timeValue(column, micros)
+	return a.col(column) + " " + operator + " " + a.timeValue(column, fmt.Sprint(micros))
 }
 
 // amongFailed lists the rows that may be in states that few rows have, so that finding them does not read the

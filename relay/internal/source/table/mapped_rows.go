@@ -12,7 +12,6 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
-	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
 
@@ -98,8 +97,8 @@ func (s *Store) decode(values [][]byte) *row {
 	for i := range r.Headers {
 		r.Headers[i].Value = bytes.Clone(r.Headers[i].Value)
 	}
-	if r.replay && !sqlstore.Replayed(&r.Event) {
-		r.Headers = append(r.Headers, event.Header{Name: sqlstore.ReplayHeader, Value: []byte("true")})
+	if r.replay && !event.Replayed(&r.Event) {
+		r.Headers = append(r.Headers, event.Header{Name: event.ReplayHeader, Value: []byte("true")})
 	}
 	return r
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 // requireBrowsing checks that pages of any size add up to List in reverse. newest is the condition for the last row.
@@ -19,7 +20,7 @@ func (r *rig) requireBrowsing(newest string) {
 	all := r.listRows(store, event.Filter{})
 	r.reject(store, event.StateDead, all[1], all[4])
 	r.reject(store, event.StateFailed, all[3])
-	filters := []event.Filter{{}, {Key: "k1"}, {Type: "absent"}, {Since: time.Hour}, {EventIDs: []string{all[0].ID, all[5].ID}},
+	filters := []event.Filter{{}, {Key: "k1"}, {Type: "absent"}, {Period: event.Period{Since: duration.Bound{Age: time.Hour}}}, {EventIDs: []string{all[0].ID, all[5].ID}},
 		{Key: "k0", States: []event.State{event.StateDead, event.StateFailed}}, {States: []event.State{event.StateNew, event.StateDead}}}
 	if store.KeepsDiscarded() { // it has a last_error column
 		filters = append(filters, event.Filter{Error: "rejected"})

@@ -19,6 +19,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/retention/archive"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 // adminLayout is a mapping of the table that createBox creates.
@@ -148,7 +149,7 @@ func TestMappedAdminFiltersAndPages(t *testing.T) {
 		r.reject(store, event.StateDead, rows[1])
 		r.reject(store, event.StateFailed, rows[3])
 		for want, f := range map[string]event.Filter{
-			"t1 t2 t3 t4 t5 t6 t7": {Since: 200 * 365 * 24 * time.Hour}, "": {Since: time.Hour},
+			"t1 t2 t3 t4 t5 t6 t7": {Period: event.Period{Since: duration.Bound{Age: 200 * 365 * 24 * time.Hour}}}, "": {Period: event.Period{Since: duration.Bound{Age: time.Hour}}},
 			"t2 t4 t6": {Key: "k0"}, "t5 t7": {Key: "k1", After: rows[2].Row, Limit: 2}, "t7": {Type: "t7", Limit: 1},
 			"t2 t4": {States: []event.State{event.StateDead, event.StateFailed}}, "t4": {Error: "ed t4", Limit: 1},
 			"t1": {States: []event.State{event.StateSent}}, "t3 t5": {EventIDs: []string{rows[4].ID, `it's no \id`, rows[2].ID}},

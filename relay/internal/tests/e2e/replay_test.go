@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 func (r *rig) auditEntries() (entries []sqlstore.AuditEntry) {
@@ -196,13 +197,15 @@ func TestReplayFilterAdviceIsValidSQL(t *testing.T) {
 		defer func() { _ = store.Close() }()
 		table, created := store.Queue().SQL(), map[string]bool{}
 		require.Empty(t, table.FilterAdvice(event.Filter{Key: "k", States: []event.State{event.StateDead}}))
-		for _, f := range []event.Filter{{Key: "k"}, {Type: "t"}, {Topic: "t"}, {AggregateType: "a"}, {Since: 1}, {Error: "e"}} {
-			_, statement, _ := strings.Cut(table.FilterAdvice(f), ": ")
-			require.Contains(t, statement, "CREATE INDEX")
-			if !created[statement] {
-				r.exec(statement)
+		for _, f := range []event.Filter{{Key: "k"}, {Type: "t"}, {Topic: "t"}, {AggregateType: "a"}, {Period: event.Period{Since: duration.Bound{Age: 1}}}, {Error: "e"}} {
+			for line := range strings.SplitSeq(table.FilterAdvice(f), "\n") {
+				_, statement, _ := strings.Cut(line, ": ")
+				require.Contains(t, statement, "CREATE INDEX")
+				if !created[statement] {
+					r.exec(statement)
+				}
+				created[statement] = true
 			}
-			created[statement] = true
 		}
 		r.insert(1, 1)
 	})

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
 )
@@ -153,7 +152,7 @@ func (s *FakeStore) matches(r *fakeRow, f event.Filter) bool {
 		slices.Contains(f.States, event.StateScheduled) && s.scheduled(r)) &&
 		(len(f.EventIDs) == 0 || slices.Contains(f.EventIDs, r.EventID)) &&
 		is(f.Type, r.Type) && is(f.AggregateType, r.AggregateType) && is(f.Key, key) && is(f.Topic, r.Topic) &&
-		(f.Since == time.Duration(0) || s.db.now().Sub(r.created) <= f.Since) &&
+		!r.created.Before(f.Period.Since.At(s.db.now())) &&
 		strings.Contains(r.lastError, f.Error)
 }
 

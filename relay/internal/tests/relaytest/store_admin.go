@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 func adminCases() []storeCase {
@@ -87,7 +88,7 @@ func adminList(b *bed) {
 	_, err := c.List(b.ctx, event.Filter{After: "e00002"})
 	require.ErrorContains(b, err, `row "e00002" is not one of this table`, "and not the first page again")
 	if c.hasCreatedAt("other") {
-		require.Len(b, b.list(c, event.Filter{Since: time.Hour}), 7)
+		require.Len(b, b.list(c, event.Filter{Period: event.Period{Since: duration.Bound{Age: time.Hour}}}), 7)
 	}
 	require.Empty(b, b.list(c, event.Filter{Key: "nobody"}))
 	require.Empty(b, b.list(c, event.Filter{Type: "' OR 1=1 --"}))

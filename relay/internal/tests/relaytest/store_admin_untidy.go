@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 func untidyAdminCases() []storeCase {
@@ -54,7 +55,7 @@ func adminUnmappedFilter(b *bed) {
 		}
 	}
 	if !c.hasCreatedAt("e1") {
-		rejected(event.Filter{Since: time.Hour}, "created_at")
+		rejected(event.Filter{Period: event.Period{Since: duration.Bound{Age: time.Hour}}}, "created_at")
 	}
 	if b.h.Traits.NoTopic {
 		rejected(event.Filter{Topic: "orders"}, "topic")

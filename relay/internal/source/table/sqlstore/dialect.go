@@ -2,7 +2,6 @@ package sqlstore
 
 import (
 	"context"
-	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -71,7 +70,8 @@ type Dialect struct {
 	Text   func(column string) string // NULL for ""
 	Micros func(column string) string // a time in microseconds since 1970; NULL if it is not finite
 	Clock  func(column string) string // the current time as the column stores it
-	Since  func(d time.Duration) string
+	// Compare is Layout.CompareTime.
+	Compare func(column, operator string, micros int64) string
 	// RowIDs, if set, compares Row with a parameter, so that a statement can be prepared once.
 	RowIDs   func(ids []string, bind func(any) string) string
 	EventIDs func(ids []string, bind func(any) string) string
@@ -98,9 +98,10 @@ type Indexes struct {
 	Window func(ctx context.Context, rows int) string
 	// Partial is the predicate of RareSource's index, if it has one. Star then selects all columns and Dialect.Row.
 	Partial, Star string
-	// KeyTerm is what an index must hold to serve a filter by key; "" if none can. CreatedTerm is the same for a filter
-	// by age; "" for the bare column.
-	KeyTerm, CreatedTerm string
+	// KeyTerm is what an index must hold to serve a filter by key; "" if none can.
+	KeyTerm string
+	// TimeTerm, if set, is the same for a filter on a time column. The default is the column.
+	TimeTerm func(column string) string
 	// ScheduleIndex is the statement for an index that keeps reads short beside many scheduled rows; "" if none is missing.
 	ScheduleIndex string
 	// IndexTerms, if set, completes the column list of an index on an expression.

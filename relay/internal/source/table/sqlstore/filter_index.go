@@ -1,7 +1,6 @@
 package sqlstore
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,32 +23,43 @@ func (a *Admin) FilterAdvice(f event.Filter) string {
 	if len(f.EventIDs) > 0 || len(f.States) > 0 && !slices.ContainsFunc(f.States, scans) {
 		return ""
 	}
-	c, prefix := &a.Columns, "this index helps, at some cost to writers: "
-	var name, expr string
+	c, timeless := &a.Columns, f.Period.Since.IsZero()
 	switch {
 	case f.Key != "" && a.KeyTerm != "":
-		name, expr = "key", a.KeyTerm
-	case f.Since == 0 && f.Type != "":
-		name, expr = "type", a.Text(c.EventType)
-	case f.Since == 0 && f.Topic != "":
-		name, expr = "topic", a.Text(c.Topic)
-	case f.Since == 0 && f.AggregateType != "":
-		name, expr = "aggregate_type", a.Text(c.AggregateType)
+		return a.indexAdvice(indexHelps, "key", a.KeyTerm)
+	case timeless && f.Type != "":
+		return a.indexAdvice(indexHelps, "type", a.Text(c.EventType))
+	case timeless && f.Topic != "":
+		return a.indexAdvice(indexHelps, "topic", a.Text(c.Topic))
+	case timeless && f.AggregateType != "":
+		return a.indexAdvice(indexHelps, "aggregate_type", a.Text(c.AggregateType))
 	case c.CreatedAt == "":
 		return "start at a later row with --after"
-	default:
-		name, expr = "created", cmp.Or(a.CreatedTerm, a.Quote(c.CreatedAt))
-		if f.Since == 0 {
-			prefix = "add --since, and index it: "
-		}
 	}
-	terms := []string{expr}
+	term, prefix := a.Quote, indexHelps
+	if a.TimeTerm != nil {
+		term = a.TimeTerm
+	}
+	if timeless {
+		prefix = "add --since, and index it"
+	}
+	advice := a.indexAdvice(prefix, "created", term(c.CreatedAt))
+	if c.SentAt != "" {
+		advice += "\n" + a.indexAdvice("--since also needs this one", "published", term(c.SentAt))
+	}
+	return advice
+}
+
+const indexHelps = "this index helps, at some cost to writers"
+
+func (a *Admin) indexAdvice(prefix, name, expr string) string {
+	terms, separator := []string{expr}, ": "
 	if a.IndexTerms != nil {
 		terms = a.IndexTerms(expr)
 	}
-	name = "postrider_" + name + "_idx"
 	if a.DB().Traits().Embedded { // Its statement comes after db.BlocksWriters.
-		prefix = strings.TrimSuffix(prefix, ": ") + "; "
+		separator = "; "
 	}
-	return prefix + a.DB().CreateIndex(name, name, a.Name, terms)
+	name = "postrider_" + name + "_idx"
+	return prefix + separator + a.DB().CreateIndex(name, name, a.Name, terms)
 }

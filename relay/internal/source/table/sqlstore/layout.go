@@ -18,7 +18,8 @@ type Layout interface {
 	IDValues(id string) []string
 	RowIn(ids []string) string
 	State(s event.State) string
-	CreatedFrom(t, now time.Time) string
+	// CompareTime is the condition "column operator time", for a time in microseconds since 1970.
+	CompareTime(column, operator string, micros int64) string
 	// Candidates returns a condition that every row matching the filter's fields meets. Unless the layout is plain,
 	// other rows may meet it too. The filter's states only help to narrow it.
 	Candidates(ctx context.Context, f event.Filter) (condition string, args []any, err error)

@@ -7,7 +7,6 @@ import (
 	"math/big"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
@@ -35,7 +34,9 @@ func (plain) IDValues(id string) []string {
 
 func (a plain) RowIn(ids []string) string { return a.Row + " IN (" + strings.Join(ids, ", ") + ")" }
 
-func (a plain) CreatedFrom(t, now time.Time) string { return a.Since(max(0, now.Sub(t))) }
+func (a plain) CompareTime(column, operator string, micros int64) string {
+	return a.Compare(column, operator, micros)
+}
 
 func (a plain) State(s event.State) string {
 	if a.Columns.Status == "" {
@@ -69,8 +70,12 @@ func (a plain) Candidates(ctx context.Context, f event.Filter) (condition string
 	if a.Encode != nil {
 		f = a.Encode(f)
 	}
+	within, err := a.Within(ctx, f.Period)
+	if err != nil {
+		return "", nil, err
+	}
 	bind := a.binder(&args)
-	c, parts := &a.Columns, []string{"TRUE"}
+	c, parts := &a.Columns, []string{within}
 	for _, term := range []struct {
 		used         bool
 		name, column string
@@ -82,7 +87,6 @@ func (a plain) Candidates(ctx context.Context, f event.Filter) (condition string
 		{f.Key != "", "message_key", c.MessageKey + c.AggregateID, func() string { return a.Key + " = " + bind(f.Key) }},
 		{f.Topic != "", "topic", c.Topic, func() string { return a.Text(c.Topic) + " = " + bind(f.Topic) }},
 		{f.Error != "", "last_error", c.LastError, func() string { return a.Contains + "(" + a.Text(c.LastError) + ", " + bind(f.Error) + ") > 0" }},
-		{f.Since > 0, "created_at", c.CreatedAt, func() string { return a.Since(f.Since) }},
 	} {
 		if !term.used {
 			continue

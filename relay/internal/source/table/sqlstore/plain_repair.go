@@ -65,10 +65,10 @@ func (a plain) Requeue(ctx context.Context, ids []string, condition string, addH
 
 // withReplayHeader edits the JSON as text, which preserves the order and spelling of the other headers.
 func withReplayHeader(text string) (string, bool) {
-	const member = `"` + ReplayHeader + `":"true"}`
+	const member = `"` + event.ReplayHeader + `":"true"}`
 	headers, err := event.DecodeHeaders([]byte(text))
 	switch {
-	case err != nil, slices.ContainsFunc(headers, func(h event.Header) bool { return h.Name == ReplayHeader }):
+	case err != nil, slices.ContainsFunc(headers, func(h event.Header) bool { return h.Name == event.ReplayHeader }):
 		return text, false
 	case len(headers) == 0:
 		return "{" + member, true

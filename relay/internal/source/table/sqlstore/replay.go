@@ -10,14 +10,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// ReplayHeader marks the records of an event that an operator has replayed.
-const ReplayHeader = "postrider_replay"
-
-// Replayed reports whether an event has ReplayHeader.
-func Replayed(e *event.Event) bool {
-	return slices.ContainsFunc(e.Headers, func(h event.Header) bool { return h.Name == ReplayHeader })
-}
-
 // KeepsReplayHeader reports whether Requeue has a place for ReplayHeader.
 func (a *Admin) KeepsReplayHeader() bool { return !a.isPlain() || a.Columns.Headers != "" }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/big"
 	"slices"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -18,34 +17,16 @@ const (
 	scanBytes = 2 << 20
 )
 
-// CurrentTime reads the database clock.
-func (a *Admin) CurrentTime(ctx context.Context) (time.Time, error) {
-	rows, err := a.Query(ctx, "SELECT "+a.Now)
-	if err != nil {
-		return time.Time{}, during("read the database clock", err)
-	}
-	return rows[0].Time(0), nil
-}
-
-// ScanEvents visits, in sending order and with payloads, the rows created in [since, until). A zero time is no bound.
-func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit func(*event.EventRow) error) error {
-	if a.Columns.CreatedAt == "" && (!since.IsZero() || !until.IsZero()) {
-		return NotMapped(a.Name, "created_at")
-	}
-	created, err := a.createdAround(ctx, since, until)
+// ScanEvents visits the rows of a period, in sending order and with payloads.
+func (a *Admin) ScanEvents(ctx context.Context, p event.Period, visit func(*event.EventRow) error) error {
+	within, err := a.Within(ctx, p)
 	if err != nil {
 		return err
 	}
-	inRange := func(row *event.EventRow) error {
-		if row.CreatedAt.Before(since) || !until.IsZero() && !row.CreatedAt.Before(until) {
-			return nil
-		}
-		return visit(row)
-	}
 	if !a.isPlain() {
-		return a.walk(ctx, event.Filter{}, cmp.Or(created, "TRUE"), true, inRange)
+		return a.walk(ctx, event.Filter{}, within, true, visit)
 	}
-	after, last, err := a.idRange(ctx, created)
+	after, last, err := a.idRange(ctx, within)
 	if err != nil || last == "" {
 		return during("find the range of rows", err)
 	}
@@ -56,8 +37,8 @@ func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit fu
 	close(previous)
 	for {
 		// Sizes come first, so that a run of large payloads cannot exhaust memory.
-		sizes, err := a.Query(reading, fmt.Sprintf("SELECT %[1]s, octet_length(%[2]s), octet_length(%[3]s) FROM %[4]s WHERE %[1]s > %[5]s AND %[1]s <= %[6]s ORDER BY 1 LIMIT %[7]d",
-			a.Row, a.Payload, a.Text(a.Columns.Headers), a.Table, after, last, scanRows))
+		sizes, err := a.Query(reading, fmt.Sprintf("SELECT %[1]s, octet_length(%[2]s), octet_length(%[3]s) FROM %[4]s WHERE %[1]s > %[5]s AND %[1]s <= %[6]s AND %[7]s ORDER BY 1 LIMIT %[8]d",
+			a.Row, a.Payload, a.Text(a.Columns.Headers), a.Table, after, last, opaque(within), scanRows))
 		if len(sizes) == 0 || err != nil {
 			return cmp.Or(g.Wait(), during("read events", err))
 		}
@@ -69,7 +50,7 @@ func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit fu
 			from, to, turn, done := after, sizes[n-1][0].String, previous, make(chan struct{})
 			after, sizes, previous = to, sizes[n:], done
 			g.Go(func() error {
-				rows, err := a.readRouted(reading, fmt.Sprintf("%[1]s > %[2]s AND %[1]s <= %[3]s", a.Row, from, to), true)
+				rows, err := a.readRouted(reading, fmt.Sprintf("%[1]s > %[2]s AND %[1]s <= %[3]s AND %[4]s", a.Row, from, to, opaque(within)), true)
 				if err != nil {
 					return during("read events", err)
 				}
@@ -80,7 +61,7 @@ func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit fu
 					return reading.Err()
 				}
 				for i := range rows {
-					if err := inRange(&rows[i]); err != nil {
+					if err := visit(&rows[i]); err != nil {
 						return err
 					}
 				}
@@ -91,31 +72,10 @@ func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit fu
 	}
 }
 
-// createdAround returns a condition that holds for the time range and up to a minute on either side, or "" if the
-// range is unbounded. It uses literal times on a mapped table, where it is evaluated again for each page.
-func (a *Admin) createdAround(ctx context.Context, since, until time.Time) (string, error) {
-	if since.IsZero() && until.IsZero() {
-		return "", nil
-	}
-	now, err := a.CurrentTime(ctx)
-	if err != nil {
-		return "", err
-	}
-	from := func(t time.Time) string { return a.layout().CreatedFrom(t, now) }
-	condition := "TRUE"
-	if !since.IsZero() {
-		condition += " AND " + from(since.Add(-time.Minute))
-	}
-	if !until.IsZero() && now.Sub(until) > time.Minute {
-		condition += " AND NOT (" + from(until.Add(time.Minute)) + ")"
-	}
-	return condition, nil
-}
-
 // idRange returns ids (after, last] that enclose the rows meeting a condition, or empty strings if there are none.
 func (a *Admin) idRange(ctx context.Context, where string) (after, last string, err error) {
 	query := fmt.Sprintf("SELECT (SELECT min(%[1]s) FROM %[2]s), (SELECT max(%[1]s) FROM %[2]s)", a.Row, a.Table)
-	if where != "" { // "+ 0" keeps the planner from walking the primary key
+	if where != "TRUE" { // "+ 0" keeps the planner from walking the primary key
 		query = fmt.Sprintf("SELECT min(%[1]s + 0), max(%[1]s + 0) FROM %[2]s WHERE %[3]s", a.Row, a.Table, where)
 	}
 	rows, err := a.Query(ctx, query)
