@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"sync"
@@ -277,7 +278,7 @@ func TestCase_K08_UnwritableDeadLetters(t *testing.T) {
 				o.Handler = f.handle
 				o.Kafka = append(o.Kafka, kgo.UnknownTopicRetries(1))
 			})
-			w.await("health says why", func() bool { return r.Ready() != nil && strings.Contains(r.Ready().Error(), "g.dead") })
+			w.await("health says why", func() bool { return strings.Contains(fmt.Sprint(r.Ready()), "g.dead") })
 			w.await("other keys go on", func() bool { return len(w.effects("b")) == 5 })
 			w.await("the offset comes to the event", func() bool { return w.committed(w.topic, 0) == 2 })
 			require.Equal(t, 0, w.count("SELECT COUNT(*) FROM inbox_parked"))

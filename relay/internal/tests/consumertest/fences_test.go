@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -93,7 +94,7 @@ func TestConsumer_ParkedWithoutALetter(t *testing.T) {
 				}
 			}
 			r := w.start(change)
-			w.await("the letter is refused", func() bool { return r.Ready() != nil && strings.Contains(r.Ready().Error(), "g.dead") })
+			w.await("the letter is refused", func() bool { return strings.Contains(fmt.Sprint(r.Ready()), "g.dead") })
 			require.NoError(t, r.end())
 			mended.Store(true)
 			w.start(change)

@@ -2,6 +2,7 @@ package consumertest
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -81,7 +82,7 @@ func TestConsumer_CreateTopicsSucceedsLater(t *testing.T) {
 		o.RetryTopics = []consumer.RetryTopic{{Delay: time.Millisecond}}
 		o.CreateTopics = &consumer.CreateTopics{Partitions: 1, ReplicationFactor: -1}
 	})
-	w.await("the refusal is told", func() bool { return r.Ready() != nil && strings.Contains(r.Ready().Error(), "create topic g.retry.1") })
+	w.await("the refusal is told", func() bool { return strings.Contains(fmt.Sprint(r.Ready()), "create topic g.retry.1") })
 	allowed.Store(true)
 	w.await("it came back", func() bool { return len(w.effects("a")) == 1 })
 	w.await("health", func() bool { return r.Ready() == nil })
@@ -119,7 +120,7 @@ func TestConsumer_NoKafka(t *testing.T) {
 	t.Parallel()
 	w := small(t, 1)
 	r := w.start(func(o *consumer.Options) { o.Kafka = []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1")} })
-	w.await("the reason is told", func() bool { return r.Ready() != nil && strings.Contains(r.Ready().Error(), "connection refused") })
+	w.await("the reason is told", func() bool { return strings.Contains(fmt.Sprint(r.Ready()), "connection refused") })
 }
 
 // TestConsumer_GroupNamesTopics: a group whose topics no cluster takes is refused before anything runs.
