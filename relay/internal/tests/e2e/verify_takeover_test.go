@@ -199,6 +199,8 @@ func TestVerify_SuggestsTheTimeZoneIfSinceSelectsNoRow(t *testing.T) {
 	a.zone = -5 * time.Hour
 	a.write("1", 0, false)
 	a.ok("run", "--until-drained")
+	require.Contains(t, a.ok("verify", "--since", "1h"), "1 checked", "the relay has set sent_at in the zone that it assumes")
+	a.exec("UPDATE outbox_events SET sent_at = created_at")
 	require.Regexp(t, `(?s)^0 checked.*outbox.time_zone`, a.refusal(3, "verify", "--since", "1h"))
 
 	a.set("outbox.time_zone", "America/Panama")
