@@ -308,6 +308,9 @@ func (h *history) awaitAdvice(command string) {
 func (h *history) goOnFromKafka() {
 	h.awaitAdvice("postrider inbox rewind --group g")
 	for n, o := range h.groupOffsets()[topic] {
+		if n > 0 && h.seed%2 == 0 { // One row admits the members. The other partitions must then start at Kafka's offsets.
+			continue
+		}
 		_, err := h.db.Exec("INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES (?, ?, ?, ?)",
 			group, "position "+topic, fmt.Sprintf("%x:%d", h.cluster.TopicInfo(topic).TopicID, n), o.At)
 		require.NoError(h.t, err)
