@@ -33,6 +33,9 @@ func (r *rig) lossBetweenRecords(kind string) (before, after string) {
 	if kind == "own table" {
 		r.exec("UPDATE outbox_events SET kafka_topic = NULL, kafka_partition = NULL, kafka_offset = NULL")
 	}
+	if kind != "log-only" { // On a slow machine, its mark would count as a publication after that second.
+		r.exec("UPDATE outbox_events SET sent_at = created_at WHERE event_id = 'e2'")
+	}
 	write("e3", created.Add(time.Second))
 	r.ok("run", "--until-drained")
 	return created.Format(time.RFC3339), created.Add(time.Second).Format(time.RFC3339)
