@@ -59,7 +59,7 @@ func (f *letterFlags) register(cmd *cobra.Command, limit int) {
 	fl.StringVar(&f.filter.Class, "class", "", "filter by failure class: "+strings.Join(ops.DeadLetterClasses, ", "))
 	fl.StringSliceVar(&f.status, "status", nil, "filter by state: open, replayed or discarded (default open)")
 	fl.StringVar(&f.filter.Error, "error", "", "filter by text in the error")
-	fl.Var(&f.since, "since", "select records written from this time on, or within an age such as 7d")
+	fl.Var(timeFlag{&f.since}, "since", "select records written from this time on, or within an age such as 7d")
 	fl.IntVar(&f.limit, "limit", limit, "maximum number of records")
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/credential"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 func eventsCommand(c *cli) *cobra.Command {
@@ -48,9 +50,19 @@ func (f *eventFlags) register(cmd *cobra.Command, limit int) {
 	fl.IntVar(&f.filter.Limit, "limit", limit, "maximum number of events")
 }
 
+// timeFlag refuses an empty value. From a script's unset variable, that would select events of any time.
+type timeFlag struct{ *duration.Bound }
+
+func (f timeFlag) Set(text string) error {
+	if strings.TrimSpace(text) == "" {
+		return errors.New("is empty")
+	}
+	return f.Bound.Set(text)
+}
+
 func registerPeriod(cmd *cobra.Command, p *event.Period) {
-	cmd.Flags().Var(&p.Since, "since", "select events created or published from this time on, or within an age such as 7d")
-	cmd.Flags().Var(&p.Until, "until", "select events created before this time or age")
+	cmd.Flags().Var(timeFlag{&p.Since}, "since", "select events created or published from this time on, or within an age such as 7d")
+	cmd.Flags().Var(timeFlag{&p.Until}, "until", "select events created before this time or age")
 }
 
 // read checks the flags; ids are the command's arguments.

@@ -320,6 +320,7 @@ func TestEvents_BadFlags(t *testing.T) {
 		{"events retry --status DEAD --key= --yes", "--key: is empty\n  pass a value"},
 		{"events retry --status= --type OrderCreated --yes", "--status: is empty"},
 		{"events discard --status DEAD --since -24h --reason old --yes", "--since: not a time"},
+		{"events discard --status DEAD --since= --reason old --yes", "--since: not a time"},
 		{"events list --since 2999-01-01", "--since: is in the future"},
 		{"inbox prune --group points --older-than 30d --topics=", "--topics: is empty"},
 	} {
