@@ -22,6 +22,11 @@ func init() {
 		direct.Reads = c.applier.member.IsSource
 		return direct, c.applier.checkTables(ctx)
 	}
+	defaults := &Options{TypeHeaders: defaultTypeHeaders, standardInbox: true}
+	consumerlink.Identify = func(r *kgo.Record) consumerlink.Identity {
+		j := defaults.read(nil, &keyqueue.Item{Record: r})
+		return consumerlink.Identity{ID: j.event.ID, BareID: j.bareID, Type: j.event.Type}
+	}
 }
 
 // deliver takes a record through a crash before the commit, a successful attempt, and a crash before the offset's commit.

@@ -7,6 +7,8 @@ import (
 	"github.com/postrider/postrider/internal/wrapper"
 )
 
+var defaultTypeHeaders = []string{"event_type", "ce_type", "eventType"}
+
 // describe sets the event's type and aggregate.
 func describe(e *Event, typeHeaders []string) {
 	for _, name := range typeHeaders {

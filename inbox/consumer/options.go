@@ -241,7 +241,7 @@ func (o Options) withDefaults() Options {
 		setDefault(&o.RetryTopics[i].Topic, fmt.Sprintf("%s.retry.%d", o.Group, i+1))
 	}
 	if o.TypeHeaders == nil {
-		o.TypeHeaders = []string{"event_type", "ce_type", "eventType"}
+		o.TypeHeaders = defaultTypeHeaders
 	}
 	if o.Hooks.Handled == nil {
 		o.Hooks.Handled = func(string, string, Result, time.Duration) {}

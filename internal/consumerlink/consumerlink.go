@@ -1,4 +1,4 @@
-// Package consumerlink holds what package consumer shares with consumerpgx and consumertest, but not with users.
+// Package consumerlink holds what package consumer shares with consumerpgx, consumertest and the commands, but not with users.
 package consumerlink
 
 import (
@@ -54,3 +54,13 @@ type Direct struct {
 
 // Open is set by package consumer. It takes a *consumer.Consumer, and checks its options and tables.
 var Open func(ctx context.Context, consumer any) (Direct, error)
+
+// Identity is how a consumer with default options knows a record.
+type Identity struct {
+	ID     string // It is empty if the record has none.
+	BareID string // An older consumer may have stored a CloudEvent under this id, which lacks its source.
+	Type   string
+}
+
+// Identify is set by package consumer. It takes a record of an event topic.
+var Identify func(*kgo.Record) Identity

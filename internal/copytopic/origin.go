@@ -12,3 +12,7 @@ const (
 
 // HeaderSkipped is "1" if the consumer went on with the key's later events. Its prefix lets a replay keep it.
 const HeaderSkipped = OriginPrefix + "skipped"
+
+// HeaderBackfill is "1" on a record that postrider inbox backfill has rebuilt. It comes in its key's order, before the
+// position reaches it. A replay of its dead letter has no such order, and so loses the header.
+const HeaderBackfill = "postrider_replay_backfill"

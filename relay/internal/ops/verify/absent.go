@@ -28,7 +28,7 @@ func (m *matcher) addUnmatched(record *entry) error {
 	}
 	position, value := record.clues()
 	for _, clue := range []uint64{position, value} {
-		if err := m.byClue.add(&entry{Group: clue, ID: record.ID, At: record.At, Time: record.Time, Sum: record.Sum, Transactional: record.Transactional}); err != nil {
+		if err := m.byClue.Add(&entry{Group: clue, ID: record.ID, At: record.At, Time: record.Time, Sum: record.Sum, Transactional: record.Transactional}); err != nil {
 			return err
 		}
 	}
@@ -48,7 +48,7 @@ func (m *matcher) noteUnidentified() {
 // addAbsent takes a row for whose absence neither retention nor compaction accounts.
 func (m *matcher) addAbsent(row entry) error {
 	row.Group = row.clue()
-	return m.byClue.add(&row)
+	return m.byClue.Add(&row)
 }
 
 // clueOrder puts the foreign records of a clue first, as they concern all its rows. The other records precede the rows of their keys.
@@ -71,7 +71,7 @@ func (e *entry) concernsEveryKey() bool { return !e.IsRow && e.foreign() }
 func (m *matcher) reportAbsent(ctx context.Context) error {
 	var group, key uint64
 	var foreign, like lookalikes // The second adds the records of one key to the first.
-	return m.byClue.drain(ctx, func(e *entry) error {
+	return m.byClue.Drain(ctx, func(e *entry) error {
 		if e.Group != group {
 			foreign = lookalikes{}
 		}

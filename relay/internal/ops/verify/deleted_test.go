@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/relay/internal/ops/extsort"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -31,7 +32,7 @@ func TestRecordsThatAreDeletedDuringTheCheckAreExpired(t *testing.T) {
 				seed, ctx := kafkatest.RealBroker(t), kafkatest.Context(t)
 				client, name := kafkatest.Client(t, seed), kafkatest.NewTopic(t, seed, 1, map[string]string{"retention.ms": "-1"})
 				checker := &Checker{cfg: &store.Target{}, client: client, admin: kadm.NewClient(client), topics: map[string]*topic{}}
-				m := newMatcher(checker.topics, 20, runEntries)
+				m := newMatcher(checker.topics, 20, extsort.RunEntries)
 				defer m.close()
 				for n := range int64(11) {
 					record := &kgo.Record{Topic: name, Offset: n, Key: []byte("k"), Value: fmt.Append(nil, n), Timestamp: time.Now().Add(time.Duration(n-11) * time.Hour),

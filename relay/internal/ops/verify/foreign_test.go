@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/ops/extsort"
 )
 
 const second, hour, start, relayHeaders = 1000, 3_600_000, 1_700_000_000_000, 1<<len(profileHeaders) - 1
@@ -67,7 +69,7 @@ func TestAbsentRowIsMissingOnlyIfNoOtherProducerCanHaveSentIt(t *testing.T) {
 
 // eachMatch matches the entries in memory and on disk. Rows have no receipts, and the default topic is "t".
 func eachMatch(t *testing.T, compact bool, entries []entry, check func(*matcher)) {
-	for _, inMemory := range []int{1, runEntries} {
+	for _, inMemory := range []int{1, extsort.RunEntries} {
 		m := newMatcher(map[string]*topic{"t": {compacted: compact}, "u": {}}, 5, inMemory)
 		t.Cleanup(m.close)
 		m.prefix = "p-"

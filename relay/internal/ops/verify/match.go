@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/ops/extsort"
 )
 
 // maxCopies bounds the records kept of one event.
@@ -23,21 +25,25 @@ type matcher struct {
 	prefix    string                // outbox.event_id_prefix
 	producers map[string]*producers // by topic
 
-	byID, byKey, byClue sorter
+	byID, byKey, byClue extsort.Sorter[entry]
 }
 
 func newMatcher(topics map[string]*topic, limit, inMemory int) *matcher {
 	return &matcher{
 		Report: Report{Missing: []Finding{}, Doubled: []Finding{}, Altered: []Finding{}, OutOfOrder: []Finding{}, UnidentifiedEvents: []Finding{}, Notes: []string{}},
-		differ: digestDifferences, producers: map[string]*producers{}, byClue: sorter{compare: clueOrder, limit: inMemory},
-		topics: topics, limit: limit, byID: sorter{compare: idOrder, limit: inMemory}, byKey: sorter{compare: keyOrder, limit: inMemory},
+		differ: digestDifferences, producers: map[string]*producers{}, byClue: sorter(clueOrder, inMemory),
+		topics: topics, limit: limit, byID: sorter(idOrder, inMemory), byKey: sorter(keyOrder, inMemory),
 	}
 }
 
+func sorter(compare func(a, b *entry) int, inMemory int) extsort.Sorter[entry] {
+	return extsort.Sorter[entry]{Compare: compare, Limit: inMemory, Bytes: func(e *entry) int { return len(e.Value) }}
+}
+
 func (m *matcher) close() {
-	m.byID.close()
-	m.byKey.close()
-	m.byClue.close()
+	m.byID.Close()
+	m.byKey.Close()
+	m.byClue.Close()
 }
 
 func idOrder(a, b *entry) int {
@@ -72,12 +78,12 @@ func (m *matcher) add(e *entry) error {
 		}
 	}
 	e.Group = groupOf(e.At.Topic, e.ID)
-	return m.byID.add(e)
+	return m.byID.Add(e)
 }
 
 // addNeighbor takes the id of any row of the table. Its Seq sorts it before the records.
 func (m *matcher) addNeighbor(topic, id string) error {
-	return m.byID.add(&entry{Group: groupOf(topic, id), ID: id, Seq: math.MaxInt64, Neighbor: true})
+	return m.byID.Add(&entry{Group: groupOf(topic, id), ID: id, Seq: math.MaxInt64, Neighbor: true})
 }
 
 // addUnchecked takes a record whose row is not among the checked ones. It can still supersede others.
@@ -95,7 +101,7 @@ func (m *matcher) addUnchecked(record, neighbor *entry) error {
 
 func (m *matcher) addByKey(e *entry) error {
 	e.Group, e.Value, e.WithCredentials = groupOf(e.At.Topic, e.Sum.Key), nil, nil
-	return m.byKey.add(e)
+	return m.byKey.Add(e)
 }
 
 func (m *matcher) report(list *[]Finding, total *int64, row *entry, detail string, records ...*entry) {
@@ -112,7 +118,7 @@ func (m *matcher) report(list *[]Finding, total *int64, row *entry, detail strin
 func (m *matcher) finish(ctx context.Context) error {
 	var rows, records []*entry
 	neighbor := &entry{}
-	err := m.byID.drain(ctx, func(e *entry) error {
+	err := m.byID.Drain(ctx, func(e *entry) error {
 		if len(rows) > 0 && (e.Group != rows[0].Group || e.ID != rows[0].ID) {
 			if err := m.join(rows, records); err != nil {
 				return err
@@ -142,7 +148,7 @@ func (m *matcher) finish(ctx context.Context) error {
 		return err
 	}
 	var k keyHistory
-	err = m.byKey.drain(ctx, func(e *entry) error {
+	err = m.byKey.Drain(ctx, func(e *entry) error {
 		if e.Group != k.group {
 			k = keyHistory{group: e.Group}
 		}

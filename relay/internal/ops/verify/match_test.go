@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
+	"github.com/postrider/postrider/relay/internal/ops/extsort"
 )
 
 func TestMatcherClassifiesEventsInMemoryAndOnDisk(t *testing.T) {
@@ -31,7 +32,7 @@ func TestMatcherClassifiesEventsInMemoryAndOnDisk(t *testing.T) {
 		"expired, then one lost": {rows: "abc", log: "b", start: 1, want: Report{Expired: 100, Totals: Totals{Missing: 100}}},
 		"another publisher":      {rows: "ab", log: "?b", want: Report{Unidentified: 100}},
 	} {
-		for _, inMemory := range []int{70, runEntries} {
+		for _, inMemory := range []int{70, extsort.RunEntries} {
 			t.Run(fmt.Sprint(name, "/", inMemory), func(t *testing.T) {
 				var entries []*entry
 				for key := range uint64(100) {

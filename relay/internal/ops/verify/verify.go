@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/ops/extsort"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -101,7 +102,7 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 
 // pass reads rows before records, so that every row it sees as SENT has its record below the end offsets.
 func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit int) (Report, error) {
-	m := newMatcher(c.topics, limit, runEntries)
+	m := newMatcher(c.topics, limit, extsort.RunEntries)
 	defer m.close()
 	m.differ, m.prefix = c.differences, c.cfg.Outbox.EventIDPrefix
 	rows, err := table.Table(ctx)

@@ -1,0 +1,120 @@
+// Package inboxtable asks a consumer's database what a group has done with events.
+package inboxtable
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	_ "github.com/postrider/postrider/inbox/consumer" // It sets consumerlink.Identify.
+	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+)
+
+// maxIDs is how many ids one statement names.
+const maxIDs = 1000
+
+// Identity is how a consumer with default options knows a record.
+type Identity = consumerlink.Identity
+
+// Identify takes a record of an event topic. The id in an inbox is not always the outbox's: some header formats quote it.
+func Identify(r *kgo.Record) Identity { return consumerlink.Identify(r) }
+
+// State is what the inbox's tables say of an event.
+type State uint8
+
+// The states.
+const (
+	Absent  State = iota
+	Parked        // It is in a retry, replay or dead-letter topic, or its record is lost.
+	Applied       // A discarded or skipped event has the same row.
+)
+
+// Group is one group's rows in the standard inbox tables.
+type Group struct {
+	Name  string
+	Table *sqlstore.Admin // on the consumer's database; see ops.PoolTable
+}
+
+// Lookup returns the state of each event, in the same order.
+func (g Group) Lookup(ctx context.Context, events []Identity) ([]State, error) {
+	ids := make([]string, 0, len(events))
+	for _, e := range events {
+		ids = append(ids, e.ID, e.BareID)
+	}
+	ids = slices.DeleteFunc(ids, func(id string) bool { return !storable(id) })
+	found := make(map[string]State, len(ids))
+	// An event moves from the first table to the second, so in this order it cannot slip through.
+	if err := g.find(ctx, "inbox_parked", ids, found, Parked); err != nil {
+		return nil, err
+	}
+	if err := g.find(ctx, "inbox_events", ids, found, Applied); err != nil {
+		return nil, err
+	}
+	states := make([]State, len(events))
+	for i, e := range events {
+		states[i] = max(found[e.ID], found[e.BareID])
+	}
+	return states, nil
+}
+
+// storable is false for an id that no inbox holds, and that a database might refuse as an argument.
+func storable(id string) bool {
+	return id != "" && utf8.ValidString(id) && !strings.Contains(id, "\x00")
+}
+
+func (g Group) find(ctx context.Context, table string, ids []string, found map[string]State, state State) error {
+	if rows, err := g.Table.Query(ctx, "SELECT 1 FROM "+table+" WHERE consumer_group = "+g.Table.Param(1)+" LIMIT 1", g.Name); len(rows) == 0 {
+		return explain(table, err)
+	}
+	for some := range slices.Chunk(ids, maxIDs) {
+		where, args := g.among(some)
+		rows, err := g.Table.Query(ctx, "SELECT event_id FROM "+table+where, args...)
+		if err != nil {
+			return explain(table, err)
+		}
+		for _, row := range rows {
+			found[row[0].String] = state
+		}
+	}
+	return nil
+}
+
+func (g Group) among(ids []string) (where string, args []any) {
+	params := make([]string, len(ids))
+	args = append(make([]any, 0, len(ids)+1), g.Name)
+	for i, id := range ids {
+		params[i], args = g.Table.Param(i+2), append(args, id)
+	}
+	return " WHERE consumer_group = " + g.Table.Param(1) + " AND event_id IN (" + strings.Join(params, ", ") + ")", args
+}
+
+// Horizon returns the time before which the group's rows may be pruned, or zero.
+func (g Group) Horizon(ctx context.Context) (time.Time, error) {
+	rows, err := g.Table.Query(ctx, "SELECT "+g.Table.DB().RFC3339("horizon")+" FROM inbox_horizon WHERE consumer_group = "+g.Table.Param(1), g.Name)
+	if len(rows) == 0 {
+		return time.Time{}, explain("inbox_horizon", err)
+	}
+	return time.Parse(time.RFC3339Nano, rows[0][0].String)
+}
+
+func explain(table string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case db.NoTable(err):
+		return &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + table, Reason: "is missing", Err: err,
+			Fix: "check that this is the consumer's database\nif that is new, run postrider schema apply --only inbox"}
+	case db.Denied(err):
+		return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + table, Reason: "permission denied", Err: err,
+			Fix: "grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables"}
+	}
+	return fmt.Errorf("%s: %w", table, err)
+}
