@@ -100,6 +100,8 @@ func (j *job) readCopyHeader(e *Event, h kgo.RecordHeader) bool {
 		j.parkedAsNew = true
 	case copytopic.HeaderSkipped:
 		j.skipped = true
+	case copytopic.HeaderBackfill:
+		j.backfilled = true
 	case HeaderEventID:
 		j.id = value
 	case HeaderReplayDiscard:
@@ -112,7 +114,7 @@ func (j *job) readCopyHeader(e *Event, h kgo.RecordHeader) bool {
 
 func describesCopy(header string) bool {
 	return strings.HasPrefix(header, deadPrefix) || strings.HasPrefix(header, copytopic.OriginPrefix) ||
-		header == replaytime.Header
+		header == replaytime.Header || header == copytopic.HeaderBackfill
 }
 
 // follows reports whether a record was copied only because an earlier event of its key was parked.

@@ -35,6 +35,7 @@ type job struct {
 	discard                         bool      // An operator has discarded it.
 	release                         bool      // The discard stands for all of its key's parked events before its offset.
 	skipped                         bool      // Its key has gone on without it.
+	backfilled                      bool      // It stands in for a record that Kafka has deleted.
 	fromOutbox                      bool      // It is a replay from the outbox.
 	hasRow                          bool      // The lookup has found its own parked row.
 	fresh, committed, handlerFailed bool

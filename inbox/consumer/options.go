@@ -51,7 +51,7 @@ type OffsetLost int
 
 // The policies for lost offsets.
 const (
-	// StopOnLoss makes a partition whose unread records have expired wait for `postrider inbox resume`. Other losses end Run
+	// StopOnLoss makes a partition whose unread records have expired wait for `postrider inbox backfill` or `resume`. Other losses end Run
 	// with an error. The consumer keeps each partition's position in inbox_watermarks, and reads again from there if Kafka's
 	// offset is ahead of it, as after a restore.
 	StopOnLoss OffsetLost = iota

@@ -77,7 +77,7 @@ func (a *applier) succeed(j *job, took time.Duration) {
 		a.log(j).Info("event discarded by an operator")
 	case j.skippedType != "":
 		a.reportSkip(j)
-	case j.fresh && j.from.At.Topic == a.replayTopic():
+	case j.fresh && j.from.At.Topic == a.replayTopic() && !j.backfilled:
 		a.logAttempt(j, j.event.Attempt).Info("replayed event handled")
 	case j.fresh && j.event.Attempt > 1:
 		a.logAttempt(j, j.event.Attempt).Info("event handled after retries")

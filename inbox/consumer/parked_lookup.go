@@ -104,6 +104,7 @@ func (a *applier) awaitsOriginal(ctx context.Context, j *job, positions member.R
 	if !a.isOwnTopic(j.from.At.Topic) {
 		return false
 	}
-	replay := position.Replay{HasKey: len(j.event.Key) > 0, HasRow: j.hasRow, Skipped: j.skipped, Discard: j.discard, Offset: j.event.Offset}
+	replay := position.Replay{HasKey: len(j.event.Key) > 0, HasRow: j.hasRow, Skipped: j.skipped, Discard: j.discard, Backfilled: j.backfilled,
+		Offset: j.event.Offset}
 	return a.member.ReplayWaits(ctx, replay, member.TopicPartition{Topic: j.event.Topic, Partition: j.event.Partition}, positions)
 }

@@ -53,6 +53,7 @@ func TestCases_HoldAsInTheOtherLibraries(t *testing.T) {
 			HasKey                  bool `json:"has_key"`
 			HasRow                  bool `json:"has_row"`
 			Skipped, Discard, Waits bool
+			Backfilled              bool
 			Offset                  int64
 			Position                *int64
 			LogEnd                  *int64 `json:"log_end"`
@@ -107,7 +108,8 @@ func TestCases_HoldAsInTheOtherLibraries(t *testing.T) {
 		}
 	}
 	for _, c := range cases.Replays {
-		r := position.Replay{HasKey: c.HasKey, HasRow: c.HasRow, Skipped: c.Skipped, Discard: c.Discard, Offset: c.Offset, Position: orNone(c.Position), LogEnd: orNone(c.LogEnd)}
+		r := position.Replay{HasKey: c.HasKey, HasRow: c.HasRow, Skipped: c.Skipped, Discard: c.Discard, Backfilled: c.Backfilled,
+			Offset: c.Offset, Position: orNone(c.Position), LogEnd: orNone(c.LogEnd)}
 		if r.Waits() != c.Waits {
 			t.Errorf("%s: want waits = %t", c.Name, c.Waits)
 		}

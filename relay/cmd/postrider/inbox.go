@@ -23,11 +23,12 @@ import (
 func inboxCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "inbox",
-		Short:   "List and release a consumer's blocked keys, resume or rewind it, and prune its inbox",
-		Long:    "Work on a consumer's inbox tables. Set database.url to the consumer's database.",
-		Example: "  postrider inbox prune --group inventory --older-than 30d --topics Order-events --dry-run --database-url postgres://app@localhost/inventory",
+		Short:   "Repair, backfill, rewind, rename, prune or drop a consumer group",
+		Long:    "Work on a consumer's inbox tables. Set database.url to the consumer's database, except for backfill.",
+		Example: "  postrider inbox prune --group inventory --older-than 30d --dry-run --database-url postgres://app@localhost/inventory",
 	}
-	cmd.AddCommand(inboxBlockedCommand(c), inboxReleaseCommand(c), inboxResumeCommand(c), inboxRewindCommand(c), inboxPruneCommand(c))
+	cmd.AddCommand(inboxBlockedCommand(c), inboxReleaseCommand(c), inboxSkipCommand(c), inboxBackfillCommand(c), inboxResumeCommand(c),
+		inboxRewindCommand(c), inboxRenameCommand(c), inboxPruneCommand(c), inboxDropCommand(c))
 	return cmd
 }
 
@@ -47,17 +48,17 @@ func inboxPruneCommand(c *cli) *cobra.Command {
 		Long: "Delete a group's old inbox_events rows in batches. Age is measured by the database's clock.\n" +
 			"The inbox then rejects records older than the cutoff, because it can no longer deduplicate them.\n" +
 			"With too short an age, events that are redelivered or still unread would become dead letters. So the command\n" +
-			"refuses an --older-than below the retention.ms and segment.ms of --topics, plus --replay.\n" +
+			"refuses an --older-than below the retention.ms and segment.ms of the group's topics, plus --replay.\n" +
 			"The command asks for confirmation only at a terminal. In a script, it deletes even without --yes.",
-		Example: "  postrider inbox prune --group inventory --older-than 30d --topics Order-events --replay 7d --dry-run -c postrider.yaml\n" +
-			"  postrider inbox prune --group inventory --older-than 30d --topics Order-events --limit 100000 -c postrider.yaml",
+		Example: "  postrider inbox prune --group inventory --older-than 30d --replay 7d --dry-run -c postrider.yaml\n" +
+			"  postrider inbox prune --group inventory --older-than 30d --limit 100000 -c postrider.yaml",
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return p.run(cmd.Context(), c) },
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&p.group, "group", "", "consumer group (required)")
 	fl.Var(duration.NewValue(&p.options.OlderThan, 0), "older-than", "minimum age of the rows to delete, such as 30d (required)")
-	fl.StringSliceVar(&p.topics, "topics", nil, "all topics that the group reads (required)")
+	fl.StringSliceVar(&p.topics, "topics", nil, "all topics that the group reads (default: all in which it has positions)")
 	fl.Var(duration.NewValue(&p.options.LongestReplay, 0), "replay", "how long past topic retention a record may be replayed")
 	fl.IntVar(&p.options.Batch, "batch", 1000, "maximum rows per DELETE statement")
 	fl.Int64Var(&p.options.Limit, "limit", 0, "maximum rows to delete (default no limit)")
@@ -75,8 +76,6 @@ func (p *inboxPrune) check() error {
 		return &usageError{thing: "--older-than", reason: fmt.Sprintf("must be at least %s", inbox.MinAge), next: "use a duration such as 30d"}
 	case p.options.LongestReplay < 0:
 		return &usageError{thing: "--replay", reason: "cannot be negative"}
-	case len(p.topics) == 0:
-		return &usageError{thing: "--topics", reason: "is required", next: "pass all topics that the group reads, so that --older-than can be compared with their retention"}
 	case p.options.Batch < 1:
 		return &usageError{thing: "--batch", reason: "must be at least 1"}
 	case p.options.Limit < 0:
@@ -88,6 +87,11 @@ func (p *inboxPrune) check() error {
 func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 	if err := p.check(); err != nil {
 		return err
+	}
+	if len(p.topics) == 0 {
+		if err := c.withGroup(ctx, &groupFlags{group: p.group}, p.findTopics); err != nil {
+			return because(ctx, err)
+		}
 	}
 	if err := p.compare(ctx, c); err != nil {
 		return err
@@ -159,6 +163,20 @@ func unusable(err error) error {
 		e.Kind, e.Fix = event.SetupPermission, "grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables"
 	}
 	return e
+}
+
+// findTopics fails for a topic that it cannot see, because that may keep its records for longer than the others.
+func (p *inboxPrune) findTopics(_ context.Context, g *openGroup) error {
+	const fix = "pass all topics that the group reads as --topics"
+	topics, unseen := g.Topics()
+	switch p.topics = topics; {
+	case len(unseen) > 0:
+		return &event.SetupError{Kind: event.SetupNotFound, Thing: "topic " + unseen[0], Reason: "is deleted, or this user may not describe it", Fix: fix}
+	case len(topics) == 0:
+		return &event.SetupError{Kind: event.SetupNotFound, Thing: "group " + p.group, Reason: "has no positions in this database",
+			Fix: "set database.url to the consumer's database\nif the consumer keeps none, " + fix}
+	}
+	return nil
 }
 
 // compare asks the configured cluster how long the topics keep their records.

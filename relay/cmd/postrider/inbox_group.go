@@ -2,11 +2,18 @@ package main
 
 import (
 	"context"
+	"database/sql"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
+	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -28,9 +35,13 @@ func (f *groupFlags) register(cmd *cobra.Command) {
 type openGroup struct {
 	*positions.Group
 	*groupFlags
-	c      *cli
-	target *store.Target
-	table  *sqlstore.Admin
+	c       *cli
+	target  *store.Target
+	table   *sqlstore.Admin
+	db      *sql.DB
+	dialect outbox.Dialect
+	client  *kgo.Client
+	changed int64 // the number of events in the audit entry
 }
 
 func (c *cli) withGroup(ctx context.Context, f *groupFlags, do func(context.Context, *openGroup) error) error {
@@ -46,19 +57,80 @@ func (c *cli) withGroup(ctx context.Context, f *groupFlags, do func(context.Cont
 		return err
 	}
 	defer db.Close()
-	g := &openGroup{groupFlags: f, c: c, target: c.target(&loaded.Config).Linked(c.logger(&loaded.Config)), table: ops.PoolTable(&loaded.Config, db)}
+	return c.onGroup(ctx, &openGroup{groupFlags: f, table: ops.PoolTable(&loaded.Config, db), db: db, dialect: dialect}, &loaded.Config, do)
+}
+
+// onGroup completes a group whose database is open.
+func (c *cli) onGroup(ctx context.Context, g *openGroup, cfg *config.Config, do func(context.Context, *openGroup) error) (err error) {
+	g.c, g.target = c, c.target(cfg).Linked(c.logger(cfg))
 	if err := g.target.Cluster.Reach(ctx); err != nil {
 		return err
 	}
-	client, err := g.target.Cluster.Client()
-	if err != nil {
+	if g.client, err = g.target.Cluster.Client(); err != nil {
 		return err
 	}
-	defer client.Close()
-	if g.Group, err = positions.Read(ctx, db, dialect, kadm.NewClient(client), f.group); err != nil {
+	defer g.client.Close()
+	if g.Group, err = g.read(ctx, g.group); err != nil {
 		return err
 	}
 	return do(ctx, g)
+}
+
+func (g *openGroup) read(ctx context.Context, group string) (*positions.Group, error) {
+	return positions.Read(ctx, g.db, g.dialect, kadm.NewClient(g.client), group)
+}
+
+func (g *openGroup) inbox() inboxtable.Group { return inboxtable.Group{Name: g.group, Table: g.table} }
+
+func (g *openGroup) inboxIn(tx *sql.Tx) inboxtable.Group {
+	return inboxtable.Group{Name: g.group, Table: ops.TableOn(outbox.Dialect(g.table.Engine), tx)}
+}
+
+// inTransaction changes the group's rows all at once.
+func (g *openGroup) inTransaction(ctx context.Context, change func(inboxtable.Group) error) error {
+	tx, err := g.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()
+	if err := change(g.inboxIn(tx)); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// requireStopped only warns in a dry run, because a preview is most useful before the outage begins.
+func (g *openGroup) requireStopped(ctx context.Context) error {
+	err := g.RequireStopped(ctx)
+	if err != nil && g.dryRun {
+		g.c.talk("warning: %s", printable(strings.SplitN(err.Error(), "\n", 2)[0]))
+		return nil
+	}
+	return err
+}
+
+// letters returns the number of the group's open dead letters, and the events that it was told to pass over.
+func (g *openGroup) letters(ctx context.Context) (open int, skips inboxtable.Skips, err error) {
+	if skips, err = g.inbox().Skips(ctx); err != nil {
+		return 0, nil, err
+	}
+	topic, err := deadletters.New(g.target.Cluster, ops.FindDeadLetterTopic(ctx, g.target.Cluster, g.group))
+	if err != nil {
+		return 0, nil, err
+	}
+	defer topic.Close()
+	_, err = topic.History(ctx, func(l *deadletters.Letter, _ *kgo.Record) error {
+		if l.Group == g.group && l.State == deadletters.Open {
+			open++
+		} else if l.Group == g.group && l.State == deadletters.Discarded {
+			skips.Add(l.EventID)
+		}
+		return nil
+	})
+	if ops.NoTopic(err) {
+		err = nil
+	}
+	return open, skips, err
 }
 
 func (g *openGroup) warnOfUnseenTopics() {
@@ -82,6 +154,9 @@ func (g *openGroup) change(ctx context.Context, plan, action string, details map
 	details["group"] = g.group
 	audit, selection := ops.Audit{Actor: whoami(), Table: g.target.Table().Name}, ops.AuditSelection{Filters: details, EventIDs: []string{}}
 	warn := func(text string) { g.c.talk("warning: %s", printable(text)) }
-	_, err := ops.Audited(ctx, g.table, audit, action, selection, warn, func() (int64, error) { return 0, act() })
+	_, err := ops.Audited(ctx, g.table, audit, action, selection, warn, func() (int64, error) {
+		err := act()
+		return g.changed, err
+	})
 	return err
 }

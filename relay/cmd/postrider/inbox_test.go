@@ -49,9 +49,6 @@ func TestInboxPrune_AsksForTheRetention(t *testing.T) {
 	code, _, errOut = prune("--older-than", "204h", "--topics", "odrers")
 	require.Equal(t, exitNotFound, code, errOut)
 	require.Regexp(t, `^postrider: --topics: .*odrers.*\n  pass the topics that the group reads\n$`, errOut)
-	code, _, errOut = postrider(t, "inbox", "prune", "--group", "inventory", "--older-than", "2d", "--database-url", place)
-	require.Equal(t, exitUsage, code, errOut)
-	require.Contains(t, errOut, "--topics: is required")
 	other := "--database-url=sqlite:" + t.TempDir() + "/other.db"
 	code, _, errOut = prune("--older-than", "30d", other)
 	require.Equal(t, exitNotFound, code, errOut)

@@ -83,7 +83,8 @@ var (
 	needsOneOf = map[string][][]string{
 		"events retry": {{"", "status"}}, "events discard": {{"", "status"}}, "events replay": {{"", "since"}}, "trace": {{"", "key"}},
 		"deadletters list": {{"group", "topic"}}, "deadletters show": {{"group", "topic"}}, "deadletters replay": {{"group"}, {"", "key"}},
-		"inbox blocked": {{"group"}}, "inbox resume": {{"group"}}, "inbox release": {{"group"}, {"key"}, {"reason"}}, "inbox prune": {{"group"}, {"older-than"}, {"topics"}},
+		"inbox blocked": {{"group"}}, "inbox resume": {{"group"}}, "inbox release": {{"group"}, {"key"}, {"reason"}}, "inbox prune": {{"group"}, {"older-than"}},
+		"inbox backfill": {{"inbox"}}, "inbox skip": {{"group"}, {"", "past"}},
 	}
 )
 

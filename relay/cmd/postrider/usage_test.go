@@ -33,6 +33,7 @@ var validArguments = map[string]string{
 	"deadletters discard": "--group g e1", "deadletters list": "--group g", "deadletters replay": "--group g e1",
 	"deadletters show": "--group g e1", "events discard": "--status DEAD --reason r", "events replay": "--status SENT",
 	"events retry": "--status DEAD", "events show": "e1", "inbox blocked": "--group g", "inbox resume": "--group g", "inbox prune": "--group g --older-than 30d --topics t",
+	"inbox backfill": "--inbox g=sqlite:g.db", "inbox skip": "--group g e1", "inbox rename": "--group g --to h", "inbox drop": "--group g",
 	"inbox release": "--group g --key k --reason r", "keys add": "keys.json", "keys create": "new.json", "keys list": "keys.json",
 	"keys promote": "keys.json 1", "prune": "--set retention.dead=1h", "run": "--dry-run",
 	"schema apply": "--database-url sqlite:new.db", "trace": "e1",

@@ -13,9 +13,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/position"
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
+	"github.com/postrider/postrider/relay/internal/source/db/dialects"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -73,8 +76,13 @@ func fittingAudit(ids []string) []string {
 
 // PoolTable runs statements on a database whose outbox table, if it has one, is not open.
 func PoolTable(cfg *config.Config, pool *sql.DB) *sqlstore.Admin {
-	d := store.Dialect(cfg)
-	return &sqlstore.Admin{Engine: string(db.EngineOf(cfg.StoreURL())), Dialect: sqlstore.Dialect{Param: d.Param, Quote: d.Quote},
+	return TableOn(db.EngineOf(cfg.StoreURL()), pool)
+}
+
+// TableOn is PoolTable for any database, or for a transaction. MariaDB counts as MySQL.
+func TableOn(engine outbox.Dialect, pool position.Database) *sqlstore.Admin {
+	d := dialects.For(engine)
+	return &sqlstore.Admin{Engine: string(engine), Dialect: sqlstore.Dialect{Param: d.Param, Quote: d.Quote},
 		Query: db.Querier(pool, context.WithCancel),
 		Exec: func(ctx context.Context, statement string, args ...any) (int64, error) {
 			result, err := pool.ExecContext(ctx, statement, args...)

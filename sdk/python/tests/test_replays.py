@@ -55,7 +55,8 @@ def test_a_replay_waits_for_its_original_as_in_the_other_libraries(db):
     for n, case in enumerate(CASES["replays"]):
         inbox = with_positions(db.observer)
         original = record(f"e{n}", offset=case["offset"], key=b"k" if case["has_key"] else None)
-        given = replay(original, *["discard"] * case["discard"], skipped=case["skipped"])
+        flags = ["discard"] * case["discard"] + ["backfill"] * case.get("backfilled", False)
+        given = replay(original, *flags, skipped=case["skipped"])
         if case["has_row"]:
             inbox.park(original)
         set_position(db, case["position"])

@@ -50,13 +50,9 @@ func (m *Member) offsetLost(err error, reused bool, lost []TopicPartition, targe
 		args = append(args, "--topic", fmt.Sprint(at.Topic, ":", at.Partition))
 	}
 	reset := kafkatool.ResetOffsets(m.client.Load(), m.Group, append(args, target...)...)
-	return m.withRemedies(err, first+"to continue without the lost records, run this while the group has no members: "+reset)
-}
-
-func (m *Member) withRemedies(err error, first string) error {
-	return fmt.Errorf("read as group %s: %w\n%s\n"+
+	return fmt.Errorf("read as group %s: %w\n%sto continue without the lost records, run this while the group has no members: %s\n"+
 		"events that their outbox still has can be replayed from there; see docs/runbook.md#when-a-consumers-offset-is-lost\n"+
-		"to also accept every later loss, set Options.OffsetLost to ContinueOnLoss", m.Group, err, first)
+		"to also accept every later loss, set Options.OffsetLost to ContinueOnLoss", m.Group, err, first, reset)
 }
 
 // describeLoss describes an offset outside the bounds.
@@ -75,7 +71,10 @@ func (m *Member) outOfRange(at TopicPartition, offset int64, b bounds, lost ...T
 // reportGap says why a partition waits until its row has been raised to the log's start.
 func (p *Partition) reportGap(offset int64, b bounds) {
 	m := p.m
-	err := m.withRemedies(describeLoss(p.At, offset, b), "to continue without the lost records, run: postrider inbox resume --group "+shellquote.Word(m.Group))
+	err := fmt.Errorf("read as group %s: %w\n"+
+		"to get their events from the outbox, run with the relay's configuration: postrider inbox backfill --inbox %[3]s=URL\n"+
+		"to continue without them, run: postrider inbox resume --group %[3]s\n"+
+		"see docs/operate/recipes.md#closing-a-gap", m.Group, describeLoss(p.At, offset, b), shellquote.Word(m.Group))
 	if m.Health.Report(problemGap(p.At), health.Outage(err)) {
 		p.log.Error("unread records are gone; the partition waits", "error", err)
 	}

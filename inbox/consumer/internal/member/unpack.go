@@ -40,7 +40,7 @@ func (u *unpacker) Decompress(packed []byte, codec kgo.CompressionCodecType) ([]
 	batch, err := u.unpack(packed, codec)
 	if int64(len(batch)) > u.limit || errors.Is(err, zstd.ErrDecoderSizeExceeded) {
 		return nil, fmt.Errorf("a batch of records unpacks to more than %d MiB\n"+
-			"raise Options.MaxBufferedBytes above its size, or move the group's offset past it with Kafka's tool", u.limit>>20)
+			"raise Options.MaxBufferedBytes above its size, or skip it with postrider inbox skip --group GROUP --past TOPIC:PARTITION:OFFSET", u.limit>>20)
 	}
 	u.used.Add(int64(len(batch)))
 	return batch, err

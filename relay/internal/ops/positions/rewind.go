@@ -14,10 +14,9 @@ import (
 
 	"github.com/postrider/postrider/internal/offsetmeta"
 	"github.com/postrider/postrider/internal/position"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// Move takes a partition back. Its JSON form is public.
+// Move takes a partition back, or past a record. Its JSON form is public.
 type Move struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -28,36 +27,40 @@ type Move struct {
 	position int64 // It is None for a group that keeps no positions.
 }
 
+// Span is the offsets of a partition from From up to, but not including, To.
+type Span struct {
+	Topic     string
+	Partition int32
+	From, To  int64
+	LogStart  int64
+}
+
 // PlanRewind returns the moves back to the first record of each partition from that time on, or to the oldest if the time
-// is zero. Without topics, it takes those of the positions.
-func (g *Group) PlanRewind(ctx context.Context, topics []string, to time.Time) ([]Move, error) {
-	if len(topics) == 0 {
-		if topics, _ = g.Topics(); len(g.rows) == 0 {
-			return nil, g.noPositions("if that is new, name the group's topics with --topics")
-		}
-	}
-	if i := slices.IndexFunc(topics, g.isOwnTopic); i >= 0 {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "topic " + topics[i], Reason: "holds copies, which would overtake their keys' earlier events",
-			Fix: "pass only the group's event topics"}
-	}
-	all, err := g.partitions(ctx, slices.Compact(slices.Sorted(slices.Values(topics))))
+// is zero, and the records from there on. Without topics, it takes those of the positions.
+func (g *Group) PlanRewind(ctx context.Context, topics []string, to time.Time) ([]Move, []Span, error) {
+	all, err := g.eventPartitions(ctx, topics)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	if len(topics) == 0 {
+		topics, _ = g.Topics()
 	}
 	var targets kadm.ListedOffsets
 	if !to.IsZero() && len(topics) > 0 {
 		if targets, err = g.kafka.ListOffsetsAfterMilli(ctx, max(to.UnixMilli(), 0), topics...); cmp.Or(err, targets.Error()) != nil {
-			return nil, fmt.Errorf("find the offsets of that time: %w", cmp.Or(err, targets.Error()))
+			return nil, nil, fmt.Errorf("find the offsets of that time: %w", cmp.Or(err, targets.Error()))
 		}
 	}
 	keepsPositions := len(g.rows) > 0 || slices.ContainsFunc(all, func(p partition) bool { return p.facts.Mark == position.Saved })
-	moves := []Move{}
+	moves, spans := []Move{}, []Span{}
 	for _, p := range all {
-		if move, moved := rewind(p, max(p.facts.LogStart, targets[p.topic.Topic][p.number].Offset), keepsPositions); moved {
+		target := max(p.facts.LogStart, targets[p.topic.Topic][p.number].Offset)
+		if move, moved := rewind(p, target, keepsPositions); moved {
 			moves = append(moves, move)
 		}
+		spans = append(spans, Span{p.topic.Topic, p.number, target, p.facts.LogEnd, p.facts.LogStart})
 	}
-	return moves, nil
+	return moves, spans, nil
 }
 
 // rewind never goes past where a consumer would start, so it hides no gap. A marked offset always gets its row, or a
@@ -76,8 +79,8 @@ func (g *Group) isOwnTopic(topic string) bool {
 	return found && (suffix == "replay" || suffix == "dead" || strings.HasPrefix(suffix, "retry."))
 }
 
-// Rewind moves the offsets first, which Kafka refuses if a member has joined meanwhile. It can be repeated after a failure.
-func (g *Group) Rewind(ctx context.Context, moves []Move) error {
+// Move moves the offsets first, which Kafka refuses if a member has joined meanwhile. It can be repeated after a failure.
+func (g *Group) Move(ctx context.Context, moves []Move) error {
 	if err := g.commit(ctx, moves); err != nil {
 		return err
 	}
@@ -107,6 +110,13 @@ func (g *Group) commit(ctx context.Context, moves []Move) error {
 			o.Metadata = offsetmeta.Plain(report.DeadLetterTopic)
 		}
 		offsets.Add(o)
+	}
+	return g.commitOffsets(ctx, offsets)
+}
+
+func (g *Group) commitOffsets(ctx context.Context, offsets kadm.Offsets) error {
+	if len(offsets) == 0 {
+		return nil
 	}
 	answers, err := g.kafka.CommitOffsets(ctx, g.table.Group, offsets)
 	switch err = cmp.Or(err, answers.Error()); {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/retention/archive"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
@@ -151,6 +152,23 @@ func (d *database) compare(t *testing.T, table table, defaults []string) {
 	}
 	requireSame(t, polled, streamed, "streamed")
 	requireSame(t, polled, snapshot, "in the snapshot")
+	requireSame(t, polled, archived(ctx, t, &cfg.Config), "archived")
+}
+
+func archived(ctx context.Context, t *testing.T, cfg *config.Config) (events []string) {
+	opened, err := store.Open(ctx, store.NewTarget(cfg), store.Read)
+	require.NoError(t, err)
+	defer opened.Close()
+	table, dir := opened.Queue().SQL(), t.TempDir()
+	_, err = archive.Save(ctx, table, dir, "TRUE", nil)
+	require.NoError(t, err)
+	files, err := archive.Files([]string{dir})
+	require.NoError(t, err)
+	require.NoError(t, files[0].Events(ctx, table, func(row *event.EventRow) error {
+		events = append(events, describe(&row.Event))
+		return nil
+	}))
+	return events
 }
 
 func requireSame(t *testing.T, polled, other []string, how string) {

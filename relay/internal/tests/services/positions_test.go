@@ -220,7 +220,7 @@ func gap(w *world) {
 		}
 		later := w.write(w.event("OrderCreated", keyOn(0)))[0]
 		replica = w.launch(next)
-		replica.awaitLog("postrider inbox resume --group " + w.name)
+		replica.awaitLog("(?s)postrider inbox backfill --inbox " + w.name + "=URL.*postrider inbox resume --group " + w.name)
 		w.expect(w.write(w.event("OrderCreated", keyOn(1)))...)
 		w.awaitBooked(len(w.expected))
 		w.await("inbox_up to be 0", func() bool { return replica.metric("inbox_up") == 0 })

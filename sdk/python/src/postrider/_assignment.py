@@ -294,8 +294,9 @@ class Assignment:
             self._on_deleted(gap)
             owned.gap_end, owned.log_at = facts.log_start, 0
             owned.problem = _GAP.format(gap, self._group) + (
-                "read them, so that partition waits; to accept the loss, run: "
-                f"postrider inbox resume --group {self._group}; see docs/runbook.md#when-a-consumers-offset-is-lost"
+                "read them, so that partition waits; to get their events from the outbox, run with the relay's "
+                f"configuration: postrider inbox backfill --inbox {self._group}=URL; to accept the loss, run: "
+                f"postrider inbox resume --group {self._group}; see docs/operate/recipes.md#closing-a-gap"
             )
             return
         if gap.first_offset < gap.last_offset:  # A gap of one offset is usually a transaction's marker.
@@ -336,9 +337,9 @@ class Assignment:
     def _pause_unreadable(self, owned: Owned, offset: int, cause: str) -> None:
         owned.ask_at, owned.log_at = time.monotonic() + _REPEAT, 0
         owned.problem = (
-            "cannot fetch {}[{}]@{}, so that partition waits: {}; to skip the record, stop the group and move its "
-            "offset past that batch with kafka-consumer-groups.sh --reset-offsets"
-        ).format(*owned.place, offset, cause)
+            "cannot fetch {0}[{1}]@{2}, so that partition waits: {3}; to skip that batch, stop the group and run this "
+            "with the batch's last offset: postrider inbox skip --group {4} --past {0}:{1}:{2}"
+        ).format(*owned.place, offset, cause, self._group)
 
     def _on_truncated(self, owned: Owned, offset: int) -> None:
         log.warning("Kafka has truncated %s[%d], so it is read again from offset %d", *owned.place, offset)

@@ -147,6 +147,11 @@ class Record:
         return bool(self.kind) and self.step is Step.ATTEMPT
 
     @property
+    def is_backfilled(self) -> bool:
+        """Reports whether it stands in for a record that Kafka has deleted."""
+        return self.is_replay and "postrider_replay_backfill" in self.headers
+
+    @property
     def can_share(self) -> bool:
         """Reports whether it may be part of a batch."""
         return not (self.is_alone or self.is_replay or self.kind)

@@ -32,6 +32,9 @@ type Admin struct {
 	Instant   func(column string) string // PostgreSQL: the column as timestamptz, which compares faster than Micros
 	SQLState  func(error) string
 
+	// ReadArchived fills in an event's fields, times and receipt. Only a store's SQL method sets it.
+	ReadArchived func(context.Context, ArchivedRow) (event.EventRow, error)
+
 	// Decode, if set, converts a scanned event from its SQL text to what the relay publishes.
 	Decode func(*event.Event)
 	// Encode, if set, does the reverse for a filter.
@@ -43,6 +46,9 @@ type Admin struct {
 	rare       string // cached by rareSource
 	descending bool   // list the newest rows first
 }
+
+// ArchivedRow returns a column's value as db.Dialect has exported it, or nil for NULL. isBlob is SQLite's storage class.
+type ArchivedRow func(column string) (value []byte, isBlob bool)
 
 // Dialect holds the SQL fragments for one table. Its functions take unquoted column names. The store fills in Name, Param
 // and Quote from the catalog and db.Dialect, and the layout or the driver's plan fills in the rest.

@@ -190,6 +190,11 @@ final class Delivery {
         return !alone && !replayed && firstFailure == null;
     }
 
+    /** Whether it stands in for a record that Kafka has deleted. */
+    boolean isBackfilled() {
+        return replayed && hasHeader("postrider_replay_backfill");
+    }
+
     boolean isDiscard() {
         return replayed && record.headers().lastHeader("postrider_replay_discard") != null;
     }

@@ -77,8 +77,9 @@ final class Gaps {
     }
 
     private String advise(Deleted gap) {
-        return describe(gap) + ", so that partition waits; to accept the loss, run postrider inbox resume --group "
-                + group + "; see docs/runbook.md#when-a-consumers-offset-is-lost";
+        return describe(gap) + ", so that partition waits; to get their events from the outbox, run with the relay's "
+                + "configuration: postrider inbox backfill --inbox " + group + "=URL; to accept the loss, run "
+                + "postrider inbox resume --group " + group + "; see docs/operate/recipes.md#closing-a-gap";
     }
 
     private String describe(Deleted gap) {

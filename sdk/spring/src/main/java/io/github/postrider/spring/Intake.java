@@ -194,8 +194,8 @@ final class Intake {
         }
         String error = "cannot read the record at offset " + offset + " of " + partition + ", so that partition waits: "
                 + cause + "; " + (cause instanceof OutOfMemoryError ? "raise the heap's size, or " : "")
-                + "to skip it, stop the group and run kafka-consumer-groups.sh --reset-offsets --topic "
-                + partition.topic() + ":" + partition.partition() + " --to-offset " + (offset + 1);
+                + "to skip it, stop the group and run postrider inbox skip --group GROUP --past "
+                + partition.topic() + ":" + partition.partition() + ":" + offset;
         log.error("{}", error);
         unreadable.put(partition, new Unreadable(offset, error, System.nanoTime(), false));
         consumer.seek(partition, offset + 1);

@@ -35,7 +35,7 @@ final class Originals {
     boolean mayWait(Delivery delivery, boolean hasRow) {
         return delivery.replayed && !hasRow && delivery.keyText() != null && !delivery.isDiscard()
                 && !delivery.hasHeader("postrider_origin_skipped") && !properties.continueOnLoss()
-                && properties.topics().contains(delivery.originTopic);
+                && !delivery.isBackfilled() && properties.topics().contains(delivery.originTopic);
     }
 
     /** An offset beyond the log was in an earlier topic, and no position will ever pass it. */

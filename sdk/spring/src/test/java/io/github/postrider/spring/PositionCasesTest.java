@@ -102,6 +102,7 @@ class PositionCasesTest {
             var record = new ConsumerRecord<>("group.replay", 0, 0, (boolean) it.get("has_key") ? one : null, one);
             record.headers().add("postrider_dead_topic", "events".getBytes(UTF_8))
                     .add((boolean) it.get("skipped") ? "postrider_origin_skipped" : "other", one)
+                    .add(it.containsKey("backfilled") ? "postrider_replay_backfill" : "other", one)
                     .add((boolean) it.get("discard") ? "postrider_replay_discard" : "other", one);
             assertThat(originals.mayWait(new Delivery(record, "group.replay"), (boolean) it.get("has_row"))
                     && Originals.isAhead(number(it, "offset"), number(it, "position"), number(it, "log_end")))

@@ -1,0 +1,54 @@
+package backfill
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/retention/archive"
+	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+)
+
+// archives gives each file to the outbox that wrote it. Another outbox's field rules could leak its payloads.
+type archives struct {
+	job    *Job
+	files  []archive.File
+	owners map[string]string // by path
+}
+
+func listArchives(j *Job) (*archives, error) {
+	files, err := archive.Files(j.Archives)
+	return &archives{j, files, map[string]string{}}, err
+}
+
+// of tells tables of the same name apart by the last part of their retention.archive_dir, which a copy of it usually keeps.
+func (a *archives) of(cfg *store.Target, table *sqlstore.Admin) (own []archive.File, err error) {
+	for _, file := range a.files {
+		path, _ := filepath.Abs(file.Path)
+		holds := func(o *store.Target) bool {
+			dir := o.Retention.ArchiveDir
+			return dir != "" && slices.Contains(strings.Split(path, string(filepath.Separator)), filepath.Base(dir))
+		}
+		if !file.IsOf(table) || !holds(cfg) && slices.ContainsFunc(a.job.Outboxes, holds) {
+			continue
+		}
+		if other, taken := a.owners[file.Path]; taken && other != cfg.Outbox.Name {
+			return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "archive " + file.Path, Reason: "could also be that of outbox " + other,
+				Fix: "keep each outbox's files in a directory that is named like the last part of its retention.archive_dir, and make those differ"}
+		}
+		own, a.owners[file.Path] = append(own, file), cfg.Outbox.Name
+	}
+	return own, nil
+}
+
+func (a *archives) warnOfUnread() {
+	unread := slices.DeleteFunc(slices.Clone(a.files), func(f archive.File) bool { return a.owners[f.Path] != "" })
+	if len(unread) > 0 {
+		a.job.Warn(fmt.Sprintf("%d of the archive files were left out, such as %s, because they are of other tables", len(unread), unread[0].Path))
+	} else if len(a.files) == 0 && len(a.job.Archives) > 0 {
+		a.job.Warn("--archive has no *.jsonl.gz files")
+	}
+}
