@@ -78,7 +78,7 @@ func (g *openGroup) drop(ctx context.Context) error {
 
 // dropAll empties the topics first, or old replays would run again. The rows go last, and show that there is more to do.
 func (g *openGroup) dropAll(ctx context.Context, topics []copies.Topic, rows int64) error {
-	if err := g.RequireStopped(ctx); err != nil {
+	if err := cmp.Or(g.RequireStopped(ctx), g.inbox().RequireDelete(ctx)); err != nil {
 		return err
 	} else if err := copies.Empty(ctx, g.client, topics); err != nil {
 		return err

@@ -117,6 +117,16 @@ func (g Group) Rename(ctx context.Context, to string, discards Skips) error {
 	return nil
 }
 
+// RequireDelete fails if Drop would stop halfway. A consumer's own user lacks some of the privileges.
+func (g Group) RequireDelete(ctx context.Context) error {
+	for _, table := range tables {
+		if _, err := g.Table.Exec(ctx, "DELETE FROM "+table+g.where()+" AND 1 = 0", g.Name); err != nil {
+			return explain(table, err)
+		}
+	}
+	return nil
+}
+
 // Drop deletes all of the group's rows. The inbox rows go in short statements, because other groups share the table.
 func (g Group) Drop(ctx context.Context, progress func(deleted int64)) error {
 	after, deleted := "", int64(0)

@@ -91,7 +91,6 @@ func TestManual_Inbox(t *testing.T) {
 	}
 	d.exec("INSERT INTO inbox_events (consumer_group, event_id) VALUES ('inventory', 'order-42-paid'), ('billing', 'order-42-placed')")
 	d.exec("UPDATE inbox_events SET processed_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now', '-31 days')")
-	p.shows("inbox prune")
 
 	client := kafkatest.Client(t, d.brokers, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for n := range 12 {
@@ -102,6 +101,7 @@ func TestManual_Inbox(t *testing.T) {
 	require.NoError(t, err)
 	id := topics["Order-events"].ID
 	d.exec(fmt.Sprintf("INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES ('inventory', 'position Order-events', '%x:0', 12)", id[:]))
+	p.shows("inbox prune")
 	p.shows("inbox rewind")
 }
 
