@@ -120,36 +120,6 @@ func (s *service) discard(pick int) {
 	s.deadLetterCommand("discard", id, "--yes")
 }
 
-// recoverLostKeys follows "Lost keys" in docs/consume/restores.md.
-func (s *service) recoverLostKeys() {
-	lost := func() (keys []string) {
-		var blocked []struct {
-			Key  string `json:"message_key"`
-			Lost int
-		}
-		out, err := s.postriderCommand("inbox", "blocked", "--group", s.name, "-o", "json").Output()
-		require.NoError(s.t, err)
-		require.NoError(s.t, json.Unmarshal(out, &blocked))
-		for _, k := range blocked {
-			if k.Lost > 0 {
-				keys = append(keys, k.Key)
-			}
-		}
-		return keys
-	}
-	if len(lost()) == 0 {
-		return
-	}
-	s.stop()
-	keys := lost()
-	s.t.Logf("%s: recovering the lost keys %v", s.role, keys)
-	require.True(s.t, s.restores > 0 || len(keys) == 0, "only a restore may lose a key")
-	s.exec("DELETE FROM inbox_parked WHERE record_key IN ('" + strings.Join(keys, "', '") + "')")
-	s.await("the group to be empty", func() bool { n, _ := s.members(); return n == 0 })
-	s.postrider("inbox", "rewind", "--group", s.name, "--to", "oldest", "--yes")
-	s.supervise()
-}
-
 func (w *world) dumpTo(file string) {
 	if w.dialect == "postgres" {
 		w.output(exec.Command("pg_dump", "--clean", "--file", file, w.url.String()))

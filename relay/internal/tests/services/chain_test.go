@@ -25,6 +25,8 @@ type chain struct {
 	server       *chainServer
 	relay        *process // It is the middle service's.
 	events       []event
+	expired      bool // The source's topic has lost records, so each restore of the middle service brings back a gap.
+	backfilledAt int  // This is the number of its restores at the last backfill.
 }
 
 // TestChain_AppliesEachEventOnceAndInOrder draws faults from a seed, in any overlap. The seed fixes the steps, but not
@@ -104,7 +106,7 @@ func (c *chain) supervise() {
 	for _, s := range c.services() {
 		s.supervise()
 	}
-	if !c.relay.Exited() {
+	if c.closeGap(); !c.relay.Exited() {
 		return
 	}
 	if code := c.relay.Cmd.ProcessState.ExitCode(); code == 0 || code == 5 {
