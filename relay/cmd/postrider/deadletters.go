@@ -23,12 +23,12 @@ import (
 func deadLettersCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "deadletters",
-		Short: "List, show, replay and discard dead-letter records",
+		Short: "List, show, replay, discard and trim dead-letter records",
 		Long: "Manage a consumer group's dead-letter topic, which is found from --group. A record is open\n" +
 			"until it is replayed or discarded. That state is stored in the topic, so no database is needed.",
 		Example: "  postrider deadletters list --group points\n  postrider deadletters replay --group points --class permanent",
 	}
-	cmd.AddCommand(lettersListCommand(c), lettersShowCommand(c), lettersReplayCommand(c), lettersDiscardCommand(c))
+	cmd.AddCommand(lettersListCommand(c), lettersShowCommand(c), lettersReplayCommand(c), lettersDiscardCommand(c), lettersTrimCommand(c))
 	return cmd
 }
 

@@ -118,7 +118,7 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *d
 	if a.act.DryRun {
 		_, err = run()
 	} else {
-		err = c.audited(ctx, cfg, ops.Audit{Actor: a.act.By, Reason: a.act.Why}, a.verb+"-letters", selection, run)
+		err = c.audited(ctx, cfg, ops.Audit{Actor: a.act.By, Reason: a.act.Why}, a.verb+"-letters", selection, a.act.Why != "", run)
 	}
 	if err != nil && res.Done == 0 {
 		return errors.Join(append(res.Absent, err)...)
@@ -182,10 +182,10 @@ func (a *letterAct) print(c *cli, res deadletters.Result) error {
 }
 
 // audited records a consumer's repair in the audit table, if the configured database has one. Such a repair does not need
-// that database, so no failure to record it stops it.
-func (c *cli) audited(ctx context.Context, cfg *store.Target, a ops.Audit, action string, s ops.AuditSelection, act func() (int64, error)) error {
+// that database, so no failure to record it stops it. Such a failure is reported if an entry is expected.
+func (c *cli) audited(ctx context.Context, cfg *store.Target, a ops.Audit, action string, s ops.AuditSelection, expected bool, act func() (int64, error)) error {
 	warn := func(text string) {
-		if a.Reason != "" {
+		if expected {
 			c.talk("warning: %s", printable(text))
 		}
 	}

@@ -93,7 +93,7 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 					c.advise("%s", blocked.OtherClients)
 				} else if len(keys[0].Events) > 0 {
 					if blocked.Count(keys, blocked.Lost) > 0 {
-						c.advise("a release gives up lost events; to apply them while their topic still has them, see docs/consume/restores.md#lost-keys")
+						c.advise("a release takes lost events from their closed dead letters or their topic, and gives up only those that Kafka no longer has; --dry-run names them")
 					}
 					key := "KEY"
 					if f.key != "" {
@@ -161,9 +161,10 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "release",
 		Short: "Free a blocked key, even if its dead-letter records are gone",
-		Long: "Replay a key's open dead-letter records in order. Events whose records are gone are given up;\n" +
-			"to apply one after all, publish it again with postrider events replay. Events from before the inbox was pruned\n" +
-			"are given up too, because they may have been applied.\n" +
+		Long: "Replay a key's parked events in order. One without an open dead-letter record, as after a restore, is taken from its\n" +
+			"closed record or from its topic, and one that was discarded is discarded again. Events that Kafka no longer has are\n" +
+			"given up; to apply one after all, publish it again with postrider events replay. Events from before the inbox was\n" +
+			"pruned are given up too, because they may have been applied.\n" +
 			"This is for Postrider's own consumers. For another client, use postrider deadletters replay.",
 		Example: "  postrider inbox release --group points --key ORD-10001 --reason 'handler fixed' --dry-run",
 		Args:    args(cobra.NoArgs),
@@ -192,15 +193,24 @@ func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *store.Target, g *bl
 		return &event.SetupError{Kind: event.SetupNotFound, Thing: "key " + r.key, Reason: "is not blocked by a dead or lost event of group " + r.group,
 			Fix: "see postrider inbox blocked --group GROUP\n" + blocked.OtherClients}
 	}
+	if err := g.Locate(ctx, keys); err != nil {
+		return err
+	}
 	selection := blocked.Selection(r.group, keys)
 	doc := struct {
 		Selected int      `json:"selected"`
 		Lost     []string `json:"lost_event_ids"`
+		Found    []string `json:"recovered_event_ids"`
+		Undone   []string `json:"repeated_discard_ids"`
 		DryRun   bool     `json:"dry_run"`
 		blocked.Released
-	}{Selected: len(keys), Lost: blocked.LostIDs(keys), DryRun: r.dryRun}
+	}{Selected: len(keys), Lost: blocked.LostIDs(keys), Found: blocked.IDs(keys, blocked.Recoverable),
+		Undone: blocked.IDs(keys, blocked.Undone), DryRun: r.dryRun}
 	old := blocked.BeforeHorizon(keys...)
-	plan := "replay " + letters(blocked.Count(keys, blocked.Dead)-len(old)) + " of key " + printable(r.key)
+	plan := "replay " + letters(blocked.Count(keys, blocked.Dead)+len(doc.Found)-len(old)) + " of key " + printable(r.key)
+	if len(doc.Undone) > 0 {
+		plan += " and repeat " + number(len(doc.Undone), "discard")
+	}
 	if len(doc.Lost) > 0 {
 		plan += " and give up on " + number(len(doc.Lost), "lost event")
 	}
@@ -208,6 +218,12 @@ func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *store.Target, g *bl
 		plan += " and discard " + letters(len(old)) + " from before the inbox's horizon"
 		c.talk("warning: the inbox was pruned and cannot tell whether these were applied, so a release discards them: %s",
 			printable(cut(strings.Join(old, " "), 2000)))
+	}
+	if len(doc.Undone) > 0 {
+		c.talk("discarded earlier: %s", printable(cut(strings.Join(doc.Undone, " "), 2000)))
+	}
+	if len(doc.Lost) > 0 {
+		c.talk("lost: %s", printable(cut(strings.Join(doc.Lost, " "), 2000)))
 	}
 	if !r.dryRun && !r.yes {
 		if err := c.confirm(ctx, plan); err != nil {
@@ -222,7 +238,7 @@ func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *store.Target, g *bl
 			if doc.Released, err = g.Release(ctx, keys, r.audit.Actor); err == nil && doc.Blocked > 0 {
 				err = blocked.ErrBlockedAgain
 			}
-			return int64(doc.GivenUp + doc.Replayed + doc.Discarded), err
+			return int64(doc.GivenUp + doc.Replayed + doc.Discarded + doc.Repeated), err
 		})
 	}
 	printed := c.print(doc, func(t *table) {
@@ -232,12 +248,15 @@ func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *store.Target, g *bl
 		} else {
 			t.row(letters(doc.Replayed) + " replayed, " + number(doc.GivenUp, "lost event") + " given up")
 		}
+		if doc.Recovered > 0 {
+			t.row(letters(doc.Recovered) + " recovered from closed dead letters or the event topic")
+		}
+		if doc.Repeated > 0 {
+			t.row(number(doc.Repeated, "discard") + " repeated")
+		}
 		if doc.Discarded > 0 {
 			t.row(letters(doc.Discarded) + " from before the inbox's horizon discarded")
 		}
 	})
-	if len(doc.Lost) > 0 {
-		c.talk("lost: %s", printable(cut(strings.Join(doc.Lost, " "), 2000)))
-	}
 	return errors.Join(err, printed)
 }

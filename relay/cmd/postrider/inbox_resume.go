@@ -20,13 +20,15 @@ func inboxResumeCommand(c *cli) *cobra.Command {
 	var f groupFlags
 	cmd := &cobra.Command{
 		Use:   "resume",
-		Short: "Let a group go on without records that its database has not had",
-		Long: "If Kafka has deleted records that the group had not read, accept the loss, by moving its positions in the consumer's\n" +
+		Short: "Repeat the discards that a restore has undone, and let a group go on without records that it has not had",
+		Long: "After a restore, run this before the group's consumers start. It repeats the discards of dead letters that the\n" +
+			"consumer's database lacks, so that those events are not tried again, and the replays of events without a key.\n" +
+			"If Kafka has deleted records that the group had not read, accept the loss, by moving its positions in the consumer's\n" +
 			"database to the oldest records that are left. If the outbox still has those events, publish them again with\n" +
 			"postrider events replay.\n" +
 			"If the group has read its topics with another database, make Kafka's offsets the positions of this one. The group\n" +
 			"must then have no members, no open dead letters and no unread replays.\n" +
-			"A consumer that waits continues by itself.",
+			"Each of these is confirmed separately. A consumer that waits continues by itself.",
 		Example: "  postrider inbox resume --group points --dry-run",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -43,7 +45,23 @@ func inboxResumeCommand(c *cli) *cobra.Command {
 }
 
 func (g *openGroup) acceptGaps(ctx context.Context) error {
+	discards, err := g.discards(ctx)
+	if err != nil {
+		return err
+	}
 	found, err := g.Gaps(ctx)
+	checked := err == nil
+	if !checked && len(discards) > 0 && g.keepsNoPositions(ctx) {
+		g.c.talk("warning: group %s keeps no positions in this database, so no gaps were looked for", printable(g.group))
+		found = []positions.Gap{}
+	} else if err != nil {
+		return err
+	}
+	repeated, err := g.repeatDiscards(ctx, discards)
+	if err != nil {
+		return err
+	}
+	replays, err := g.repeatKeylessReplays(ctx)
 	if err != nil {
 		return err
 	}
@@ -59,13 +77,17 @@ func (g *openGroup) acceptGaps(ctx context.Context) error {
 			return err
 		}
 	}
-	err = g.printResumed(found, []positions.Offset{}, func(t *table) {
+	err = g.printResumed(found, []positions.Offset{}, repeated, replays, func(t *table) {
+		if len(found) == 0 {
+			return
+		}
 		t.header("TOPIC", "PARTITION", "FIRST OFFSET", "LAST OFFSET")
 		for _, gap := range found {
 			t.row(gap.Topic, gap.Partition, gap.First, gap.Last)
 		}
 	})
 	switch {
+	case !checked:
 	case len(found) == 0:
 		g.c.talk("Kafka has deleted nothing that group %s still needs", printable(g.group))
 	case g.dryRun:
@@ -83,17 +105,25 @@ func (g *openGroup) adoptOffsets(ctx context.Context, offsets []positions.Offset
 	if err := g.requireNoDeadLetters(ctx); err != nil {
 		return err
 	}
+	discards, err := g.discards(ctx)
+	if err != nil {
+		return err
+	}
+	repeated, err := g.repeatDiscards(ctx, discards)
+	if err != nil {
+		return err
+	}
 	var starts []string
 	for _, o := range offsets {
 		starts = append(starts, fmt.Sprintf("%s:%d:%d", o.Topic, o.Partition, o.Offset))
 	}
 	plan := fmt.Sprintf("let group %s go on from Kafka's offsets in %s, so that this database never gets the earlier events",
 		printable(g.group), number(len(offsets), "partition"))
-	err := g.change(ctx, plan, "resume-group", map[string]string{"offsets": strings.Join(starts, ",")}, func() error { return g.Adopt(ctx, offsets) })
+	err = g.change(ctx, plan, "resume-group", map[string]string{"offsets": strings.Join(starts, ",")}, func() error { return g.Adopt(ctx, offsets) })
 	if err != nil {
 		return err
 	}
-	err = g.printResumed([]positions.Gap{}, offsets, func(t *table) {
+	err = g.printResumed([]positions.Gap{}, offsets, repeated, []string{}, func(t *table) {
 		t.header("TOPIC", "PARTITION", "OFFSET")
 		for _, o := range offsets {
 			t.row(o.Topic, o.Partition, o.Offset)
@@ -135,6 +165,7 @@ func (g *openGroup) wouldBeOvertaken(events, remedy string) error {
 		Fix:    remedy + "\nor read the topics again from before those events, with postrider inbox rewind"}
 }
 
-func (g *openGroup) printResumed(gaps []positions.Gap, offsets []positions.Offset, draw func(*table)) error {
-	return g.c.print(map[string]any{"group": g.group, "gaps": gaps, "offsets": offsets, "dry_run": g.dryRun}, draw)
+func (g *openGroup) printResumed(gaps []positions.Gap, offsets []positions.Offset, discards, replays []string, draw func(*table)) error {
+	return g.c.print(map[string]any{"group": g.group, "gaps": gaps, "offsets": offsets, "dry_run": g.dryRun,
+		"repeated_discard_ids": discards, "repeated_replay_ids": replays}, draw)
 }

@@ -3,7 +3,6 @@ package blocked
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/inbox"
@@ -18,6 +17,8 @@ type Released struct {
 	Replayed  int `json:"replayed"`
 	Blocked   int `json:"still_blocked"` // records that failed again, or wait behind one that did
 	Discarded int `json:"discarded"`     // records from before the inbox's horizon
+	Recovered int `json:"recovered"`     // those of Replayed that had no open record
+	Repeated  int `json:"repeated_discards"`
 }
 
 // ErrBlockedAgain is for a release whose Released.Blocked is not zero.
@@ -50,11 +51,14 @@ func BeforeHorizon(keys ...Key) (ids []string) {
 }
 
 // LostIDs returns the known ids of the events whose records are gone.
-func LostIDs(keys []Key) []string {
+func LostIDs(keys []Key) []string { return IDs(keys, Lost) }
+
+// IDs returns the known ids of the events that are in a state.
+func IDs(keys []Key, state string) []string {
 	ids := []string{}
 	for _, k := range keys {
 		for _, e := range k.Events {
-			if e.State == Lost && e.ID != "" {
+			if e.State == state && e.ID != "" {
 				ids = append(ids, e.ID)
 			}
 		}
@@ -64,7 +68,7 @@ func LostIDs(keys []Key) []string {
 
 // Selection describes keys, and the events that a release does not apply, for the audit table.
 func Selection(group string, keys []Key) ops.AuditSelection {
-	s := ops.AuditSelection{EventIDs: append(LostIDs(keys), BeforeHorizon(keys...)...)}
+	s := ops.AuditSelection{EventIDs: append(append(LostIDs(keys), BeforeHorizon(keys...)...), IDs(keys, Undone)...)}
 	var names []string
 	for _, k := range keys {
 		names = append(names, k.Key)
@@ -73,76 +77,99 @@ func Selection(group string, keys []Key) ops.AuditSelection {
 	return s
 }
 
-// Release gives up on the lost events of keys that List returned, discards those from before the inbox's horizon,
-// and replays the other dead-letter records.
+// Release frees keys that List returned, and gives up only the events that Kafka no longer has. It discards those from before
+// the inbox's horizon, repeats the discards that the database lacks, and replays the other events in order.
 func (g *Group) Release(ctx context.Context, keys []Key, by string) (total Released, err error) {
+	topic, err := deadletters.New(g.Cluster, g.DeadTopic)
+	if err != nil {
+		return total, err
+	}
+	defer topic.Close()
 	for _, k := range keys {
-		one, err := g.release(ctx, k, by)
-		total = Released{total.GivenUp + one.GivenUp, total.Replayed + one.Replayed, total.Blocked + one.Blocked,
-			total.Discarded + one.Discarded}
-		if err != nil {
+		if err := g.release(ctx, topic, k, by, &total); err != nil {
 			return total, err
 		}
 	}
 	return total, nil
 }
 
-func (g *Group) release(ctx context.Context, k Key, by string) (res Released, err error) {
-	if res.GivenUp, err = g.giveUp(ctx, k, by); err != nil {
-		return res, err
-	}
-	raw := k.Key
-	if i := slices.IndexFunc(k.Events, func(e Event) bool { return e.Key != nil }); i >= 0 {
-		raw = string(k.Events[i].Key)
-	}
-	topic, err := deadletters.New(g.Cluster, g.DeadTopic)
-	if err != nil {
-		return res, err
-	}
-	defer topic.Close()
-	if len(BeforeHorizon(k)) > 0 {
-		done, err := topic.Run(ctx, deadletters.Act{Do: deadletters.Discarded, By: by, Why: g.Reason, Limit: maxEvents,
-			Follow: len(BeforeHorizon(k)) == Count([]Key{k}, Dead), // Otherwise the replay below follows the key.
-			Filter: deadletters.Filter{Group: g.Name, Topic: k.Topic, Key: raw, Error: inbox.ErrBeforeHorizon.Error()}})
-		if res.Discarded, res.Replayed = done.Done, done.Followed; err != nil {
-			return res, err
-		}
-	}
-	done, err := topic.Run(ctx, deadletters.Act{Do: deadletters.Replayed, By: by, Why: g.Reason, Follow: true, Limit: maxEvents,
-		Filter: deadletters.Filter{Group: g.Name, Topic: k.Topic, Key: raw}})
-	res.Replayed, res.Blocked = res.Replayed+done.Done+done.Followed, done.Reblocked
-	if missing(err) {
-		err = nil
-	}
-	return res, err
-}
-
-func (g *Group) giveUp(ctx context.Context, k Key, by string) (n int, err error) {
-	if g.Table == nil {
-		if k.State != Lost {
-			return 0, nil
-		}
-		return 1, g.askConsumer(ctx, k.Topic, k.Events[1], by)
-	}
-	d := g.Table.DB()
-	for _, e := range k.Events {
-		if e.State != Lost {
-			continue
-		}
-		deleted, err := g.Table.Exec(ctx, "DELETE FROM inbox_parked WHERE consumer_group = "+d.Param(1)+" AND event_id = "+d.Param(2), g.Name, e.ID)
-		if n += int(deleted); err != nil {
-			return n, fmt.Errorf("delete from inbox_parked: %w", err)
-		}
-	}
-	return n, nil
-}
-
-// askConsumer has the group give up on the events before first. The request precedes the key's replayed records in their partition.
-func (g *Group) askConsumer(ctx context.Context, topic string, first Event, by string) error {
-	letters, err := deadletters.New(g.Cluster, g.DeadTopic)
+func (g *Group) release(ctx context.Context, topic *deadletters.Topic, k Key, by string, res *Released) error {
+	copies, err := g.copies(ctx, topic, k)
 	if err != nil {
 		return err
 	}
-	defer letters.Close()
-	return letters.GiveUpBefore(ctx, &deadletters.Letter{Group: g.Name, Topic: topic, Key: first.Key, OriginPartition: first.Partition, OriginOffset: first.Offset}, by)
+	parked := deadletters.Parked{Copies: copies}
+	filter := deadletters.Filter{Group: g.Name, Topic: k.Topic, Key: k.Key}
+	for _, e := range k.Events {
+		if (e.State == Recoverable || e.State == Undone) && copies[e.ID] == nil { // Nobody has agreed to give it up.
+			return deadletters.Vanished(e.ID)
+		} else if parked.Order = append(parked.Order, e.ID); e.Key != nil {
+			filter.Key = string(e.Key)
+		}
+	}
+	withheld := false
+	if g.Table != nil {
+		err = g.giveUp(ctx, k, copies, res)
+	} else if k.State == Lost {
+		withheld, err = g.askConsumer(ctx, topic, k, by, res)
+	}
+	if err != nil {
+		return err
+	}
+	if len(BeforeHorizon(k)) > 0 {
+		old := filter
+		old.Error = inbox.ErrBeforeHorizon.Error()
+		done, err := topic.Run(ctx, deadletters.Act{Do: deadletters.Discarded, By: by, Why: g.Reason, Limit: maxEvents, Filter: old,
+			Follow: len(BeforeHorizon(k)) == Count([]Key{k}, Dead)+len(copies)}) // Otherwise the replay below follows the key.
+		if res.Discarded, res.Replayed = res.Discarded+done.Done, res.Replayed+done.Followed; err != nil {
+			return err
+		}
+	}
+	done, err := topic.Run(ctx, deadletters.Act{Do: deadletters.Replayed, By: by, Why: g.Reason, Follow: true, Limit: maxEvents,
+		Filter: filter, Parked: parked})
+	res.Replayed, res.Blocked = res.Replayed+done.Done+done.Followed, res.Blocked+done.Reblocked
+	for _, c := range done.Copies {
+		if c.Do == deadletters.Discarded {
+			res.Replayed, res.Repeated = res.Replayed-1, res.Repeated+1
+		} else {
+			res.Recovered++
+		}
+	}
+	switch {
+	case missing(err) && len(copies) == 0:
+		return nil
+	case err == nil && withheld && done.Reblocked > 0:
+		return errNeedsDatabase
+	}
+	return err
+}
+
+func (g *Group) giveUp(ctx context.Context, k Key, copies map[string]*deadletters.Copy, res *Released) error {
+	d := g.Table.DB()
+	for _, e := range k.Events {
+		if e.State != Lost || copies[e.ID] != nil {
+			continue
+		}
+		deleted, err := g.Table.Exec(ctx, "DELETE FROM inbox_parked WHERE consumer_group = "+d.Param(1)+" AND event_id = "+d.Param(2), g.Name, e.ID)
+		if res.GivenUp += int(deleted); err != nil {
+			return fmt.Errorf("delete from inbox_parked: %w", err)
+		}
+	}
+	return nil
+}
+
+var errNeedsDatabase = &event.SetupError{Kind: event.SetupConflict, Thing: "release",
+	Reason: "the key is still blocked, and only the consumer's database knows by which of its events in Kafka",
+	Fix:    "run postrider inbox release with database.url set to the consumer's database"}
+
+// askConsumer has the group give up on the events before the key's first record. The request precedes the replayed records in
+// their partition. Only the consumer knows those events, so the request is withheld if Kafka may still have one of them.
+func (g *Group) askConsumer(ctx context.Context, topic *deadletters.Topic, k Key, by string, res *Released) (withheld bool, err error) {
+	first := k.Events[1]
+	letter := &deadletters.Letter{Group: g.Name, Topic: k.Topic, Key: first.Key, OriginPartition: first.Partition, OriginOffset: first.Offset}
+	if withheld, err = topic.HasEarlier(ctx, letter); withheld || err != nil {
+		return withheld, err
+	}
+	res.GivenUp++
+	return false, topic.GiveUpBefore(ctx, letter, by)
 }

@@ -47,6 +47,8 @@ type Act struct {
 	// Follow frees keys that are being written to. Where the act closes all of a key's records, it also replays those
 	// that were parked behind them while it ran or, in a replay, since Seen. That takes at least a second.
 	Follow bool
+	// Parked adds the events of the filter's key that have no open letter to a replay.
+	Parked Parked
 	// Progress, if set, is called after each batch with the number of records done so far.
 	Progress func(done int)
 }
@@ -158,6 +160,7 @@ func (a *Act) unpublishable(l *Letter) string {
 // Result is what an act did, or would do.
 type Result struct {
 	Done      int      // letters
+	Copies    []*Copy  // those of Act.Parked that were sent; they are in Done
 	Topics    []string // where they went
 	Absent    []error  // of the named letters, why some were left alone: each a *event.SetupError
 	Beyond    int      // open letters that the filter selects too, beyond the act's limit
@@ -184,7 +187,9 @@ func (t *Topic) Run(ctx context.Context, act Act) (Result, error) {
 
 func (t *Topic) run(ctx context.Context, act Act) (Result, error) {
 	r, err := newReader(ctx, t.c, t.name)
-	if err != nil {
+	if isDeleted(err) && len(act.Parked.Copies) > 0 {
+		return t.resend(ctx, r, act)
+	} else if err != nil {
 		return Result{}, err
 	}
 	if act.DryRun {
@@ -228,20 +233,29 @@ func (t *Topic) run(ctx context.Context, act Act) (Result, error) {
 		}
 	}
 	defer r.shown(ctx)
-	for _, batch := range batches(p.stubs) {
+	if err = w.actOnAll(ctx, r, p.stubs, act, &res); err == nil && act.Follow {
+		err = w.follow(ctx, r, p, parts, act, &res)
+	}
+	return res, err
+}
+
+func (w *writer) actOnAll(ctx context.Context, r *reader, stubs []stub, act Act, res *Result) error {
+	for _, batch := range batches(stubs) {
 		done, err := w.act(ctx, r, batch, act)
 		res.Done += done
+		for _, s := range batch[:done] {
+			if s.copy != nil {
+				res.Copies = append(res.Copies, s.copy)
+			}
+		}
 		if act.Progress != nil {
 			act.Progress(res.Done)
 		}
 		if err != nil {
-			return res, err
+			return err
 		}
 	}
-	if act.Follow {
-		err = w.follow(ctx, r, p, parts, act, &res)
-	}
-	return res, err
+	return nil
 }
 
 // result is the plan's, before anything is done.
@@ -376,19 +390,24 @@ func (w *writer) act(ctx context.Context, r *reader, batch []stub, act Act) (don
 
 // records are the events of a batch, each with its note.
 func (w *writer) records(ctx context.Context, r *reader, batch []stub, act Act) ([]*kgo.Record, error) {
-	letters, err := r.fetchAll(ctx, positions(batch))
+	letters, err := w.owner.fetch(ctx, r, batch)
 	if err != nil {
 		return nil, err
 	}
 	now := time.Now()
 	recs := make([]*kgo.Record, 0, 2*len(letters))
-	for _, rec := range letters {
+	for i, rec := range letters {
 		l := read(rec)
 		a := audit{of: l.Position, state: act.Do, by: act.By, at: now, why: act.Why}
+		if c := batch[i].copy; c != nil {
+			a.state = c.Do
+		}
 		if to := act.target(&l); to != "" {
 			recs = append(recs, replayRecord(rec, to, a))
 		}
-		recs = append(recs, auditRecord(w.topic, a))
+		if !batch[i].closed {
+			recs = append(recs, auditRecord(w.topic, a))
+		}
 	}
 	return recs, nil
 }

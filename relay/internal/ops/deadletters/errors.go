@@ -74,6 +74,12 @@ func notThere(topic, id string) error {
 		Fix: "check postrider deadletters list --group GROUP; old records expire with the topic's retention"}
 }
 
+// Vanished is for an event whose last record Kafka has deleted since a release was planned.
+func Vanished(eventID string) error {
+	return &event.SetupError{Kind: event.SetupConflict, Thing: "event " + eventID, Reason: "was deleted from Kafka meanwhile",
+		Fix: "release its key again, which gives the event up"}
+}
+
 // refusals are the reasons why nothing was done, of which the first ones are told.
 type refusals struct {
 	told []error

@@ -30,6 +30,8 @@ type stub struct {
 	behind    bool // parked behind another event of its key
 	facts     Facts
 	check     *copyCheck
+	copy      *Copy // of Act.Parked, which then decides what is done
+	closed    bool  // it is that copy, and no open letter
 }
 
 // compare orders the letters of one series as their events came. A letter that was retried for long may have been
@@ -83,7 +85,8 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 	for _, at := range act.Only {
 		only[at] = true
 	}
-	keys := map[uint64]string{} // of the picked letters, by series
+	keys := map[uint64]string{}  // of the picked letters, by series
+	ids := map[Position]string{} // of those too, if there are copies to put among them
 	err := t.scan(ctx, r, parts, func(l *Letter, rec *kgo.Record) error {
 		selected := f.selects(l)
 		if selected {
@@ -113,6 +116,9 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 			act.refuse(&no, l, s.check)
 			picked++
 			s.picked, keys[s.series] = true, string(l.Key)
+			if len(act.Parked.Copies) > 0 {
+				ids[l.Position] = l.EventID
+			}
 			if to := act.target(l); to != "" {
 				p.targets[to] = l.Group != ""
 			}
@@ -141,8 +147,9 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 			return nil, err
 		}
 	}
+	copies := act.Parked.stubs(ids)
 	if act.Follow && !act.DryRun {
-		p.freed = freed(all)
+		p.freed = freed(append(all, copies...))
 	}
 	for i := range all {
 		if _, follows := p.freed[all[i].series]; all[i].behind && !all[i].picked && !follows {
@@ -155,6 +162,9 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 	}
 	p.stubs = keepOrder(slices.DeleteFunc(all, func(s stub) bool { return !s.picked }))
 	t.rememberSelection(r, p.stubs)
+	if len(act.Parked.Copies) > 0 {
+		p.stubs, p.targets[f.Group+replaySuffix] = act.Parked.arrange(append(p.stubs, copies...), ids), true
+	}
 	return p, nil
 }
 

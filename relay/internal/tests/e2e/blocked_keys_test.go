@@ -20,6 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
 	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -105,6 +107,14 @@ func (r *rig) expire(topic string, records int64) {
 	require.NoError(r.t, errors.Join(err, deleted.Error()))
 }
 
+// expireEvents empties the event topic, from which a release would otherwise recover an event.
+func (r *rig) expireEvents() {
+	ends, err := r.admin.ListEndOffsets(r.t.Context(), r.name)
+	require.NoError(r.t, err)
+	deleted, err := r.admin.DeleteRecords(r.t.Context(), ends.Offsets())
+	require.NoError(r.t, errors.Join(err, deleted.Error()))
+}
+
 func TestBlockedKey_OneReplayFreesItWhileItIsWrittenTo(t *testing.T) {
 	onlyOn(t, []string{onPostgres, onMySQL, onSQLite}, func(t *testing.T, r *rig) {
 		r.ownTable()
@@ -170,10 +180,11 @@ func TestBlockedKey_ReleaseAfterItsRecordExpired(t *testing.T) {
 		c := r.consumeFrom(r)
 		c.awaitParked(3)
 		advice := func() string { _, stderr, _ := r.run("inbox", "blocked", "--group", r.name); return stderr }
-		require.NotContains(t, advice(), "#lost-keys")
+		require.NotContains(t, advice(), "lost events")
 		r.expire(r.name+".dead", 1)
+		r.expireEvents()
 		r.requireBlocked("lost", 2)
-		require.Contains(t, advice(), "docs/consume/restores.md#lost-keys")
+		require.Contains(t, advice(), "gives up only those that Kafka no longer has")
 		release := []string{"inbox", "release", "--group", r.name, "--key", "k0", "--reason", "expired"}
 		require.Contains(t, r.ok(append(release, "--dry-run")...), "would replay 2 records of key k0 and give up on 1 lost event")
 		require.Contains(t, r.ok(append(release, "--yes")...), "2 records replayed, 1 lost event given up")
@@ -203,7 +214,7 @@ func TestBlockedKey_ReleaseWithoutTheTopic(t *testing.T) {
 	_, said, code := r.run("inbox", "release", "--group", r.name, "--key", "k0", "--reason", "topic deleted", "--yes")
 	require.Zero(t, code)
 	require.Contains(t, said, r.name+".dead does not exist")
-	require.Empty(t, r.blockedKeys())
+	r.requireBlocked("retrying", 1)
 }
 
 func TestBlockedKey_ReleaseAfterTheTopicIsCreatedAgain(t *testing.T) {
@@ -220,8 +231,9 @@ func TestBlockedKey_ReleaseAfterTheTopicIsCreatedAgain(t *testing.T) {
 	r.await("the deletion", func() bool { return r.blockedKeys()[0].State == "lost" })
 	r.insert(1, 1)
 	c.awaitParked(3)
-	require.Contains(t, r.ok("inbox", "release", "--group", r.name, "--key", "k0", "--reason", "topic deleted", "--yes"), "2 lost events")
-	r.awaitEffects(idHistory{"k0": {"e3"}})
+	c.fixed.Store(true)
+	require.Contains(t, r.ok("inbox", "release", "--group", r.name, "--key", "k0", "--reason", "topic deleted", "--yes"), "2 records recovered")
+	r.awaitEffects(idHistory{"k0": {"e1", "e2", "e3"}})
 }
 
 func TestBlockedKey_InARetryTopicIsNotGivenUp(t *testing.T) {
@@ -262,6 +274,7 @@ func TestBlockedKey_ConsoleReleasesItInAnyDatabase(t *testing.T) {
 			await("GET", "/api/v1/blocked?group="+r.name, `"event_id":"e1","state":"dead","waiting":2`)
 			await("GET", "/api/v1/overview", `"code":"dead_letters"`)
 			r.expire(r.name+".dead", 1)
+			r.expireEvents()
 			await("GET", "/blocked?group="+r.name, "Record gone")
 			r.set("relay.name", "second")
 			require.Equal(t, 1, r.startActionsAPI().act("release-keys?key=k0&group="+r.name, 1).Done)
@@ -269,6 +282,29 @@ func TestBlockedKey_ConsoleReleasesItInAnyDatabase(t *testing.T) {
 			service.awaitEffects(idHistory{"k0": {"e2", "e3", "e4"}})
 		})
 	}
+}
+
+func TestBlockedKey_ConsoleWithoutTheInboxGivesUpNothingThatKafkaHas(t *testing.T) {
+	tier.Wide(t)
+	t.Parallel()
+	r, service := newRig(t, onSQLite), newRig(t, onSQLite)
+	r.ownTable()
+	service.ownTable()
+	want := r.insert(2, 1)
+	r.drainLog()
+	c := service.consumeFrom(r)
+	c.awaitParked(2)
+	r.expire(r.name+".dead", 1)
+	c.fixed.Store(true)
+
+	g := &blocked.Group{Name: r.name, Cluster: cluster.New(config.Properties{"bootstrap.servers": config.NewSecret(r.brokers)}, nil, nil)}
+	keys, err := g.List(t.Context(), "k0")
+	require.NoError(t, err)
+	done, _ := g.Release(t.Context(), keys, "ann") // It fails only if the consumer has parked e2 again by then.
+	require.Equal(t, []int{1, 0}, []int{done.Replayed, done.GivenUp})
+	c.awaitDeadLetters(3)
+	service.ok("inbox", "release", "--group", r.name, "--key", "k0", "--reason", "fixed", "--yes")
+	service.awaitEffects(want)
 }
 
 func TestBlockedKey_CountsWhileItIsHeld(t *testing.T) {

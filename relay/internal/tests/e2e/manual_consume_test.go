@@ -144,6 +144,40 @@ func TestManual_DeadLetters(t *testing.T) {
 	d.exec(insertOrderEvents + `('order-43-placed', 'Order', '43', 'OrderPlaced', '{"sku":"POT"}')`)
 	awaitRows("inbox_parked", 1)
 	p.shows("inbox blocked")
+
+	d.expire("inventory.dead", 6)
+	fixed.Store(true)
+	p.shows("inbox release")
+	d.await("the replays' offset", func() bool {
+		offsets, err := d.admin.FetchOffsets(t.Context(), "inventory")
+		return err == nil && offsets["inventory.replay"][0].At > 3
+	})
+	d.discardLongAgo("inventory", "order-44-placed")
+	d.writeDeadLetter("inventory", "order-45-placed")
+	p.shows("deadletters trim")
+}
+
+func (r *rig) writeDeadLetter(group, id string) (position string) {
+	letter := &kgo.Record{Topic: group + ".dead", Key: []byte(id), Headers: []kgo.RecordHeader{{Key: consumer.HeaderGroup, Value: []byte(group)},
+		{Key: consumer.HeaderEventID, Value: []byte(id)}, {Key: consumer.HeaderClass, Value: []byte("permanent")}}}
+	r.produceRecords(letter)
+	return fmt.Sprint(letter.Partition, ":", letter.Offset)
+}
+
+func (r *rig) discardLongAgo(group, id string) {
+	r.produceRecords(&kgo.Record{Topic: group + ".dead", Headers: []kgo.RecordHeader{{Key: "postrider_dead_action", Value: []byte("discarded")},
+		{Key: "postrider_dead_action_of", Value: []byte(r.writeDeadLetter(group, id))}, {Key: "postrider_dead_action_at", Value: []byte("2025-01-01T00:00:00Z")}}})
+}
+
+func TestManual_Restores(t *testing.T) {
+	t.Parallel()
+	d := newRig(t, onSQLite).startDev()
+	p := d.manual("docs/consume/restores.md")
+	d.createTopic("Order-events", 1, nil)
+	d.createTopic("points.dead", 1, nil)
+	d.exec("INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES ('points', 'position Order-events', '0', 0)")
+	d.discardLongAgo("points", "order-42-placed")
+	p.shows("inbox resume")
 }
 
 func TestManual_TablesHaveTheColumnsShown(t *testing.T) {

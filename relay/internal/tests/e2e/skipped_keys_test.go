@@ -36,6 +36,7 @@ func TestSkippedEvent_BlocksNoKeyAndIsListedOnlyOnceItIsLost(t *testing.T) {
 		}
 
 		r.expire(r.name+".dead", 1)
+		r.expireEvents()
 		r.requireBlocked("lost", 0)
 		require.Contains(t, r.ok("inbox", "release", "--group", r.name, "--key", "k0", "--reason", "expired", "--yes"), "1 lost event given up")
 		c.fixed.Store(true)

@@ -101,6 +101,7 @@ func lostDeadLetter(w *world) {
 		record := w.find(w.deadLetters(), lost)
 		kafkatest.DeleteRecords(w.t, w.brokers, record.Topic, record.Partition, record.Offset+1)
 		if byCommand {
+			w.expire()
 			w.postrider("inbox", "release", "--group", w.name, "--key", lost.key, "--reason", "deleted", "--yes")
 		} else { // A console that cannot reach the inbox's database asks the consumer with this record.
 			request := &kgo.Record{Topic: w.name + ".replay", Key: []byte(lost.key)}
@@ -118,6 +119,20 @@ func lostDeadLetter(w *world) {
 		w.requireLedger()
 		require.Zero(w.t, w.count("inbox_parked"))
 	}
+}
+
+func recoveredEvent(w *world) {
+	w.setUp()
+	w.start(next)
+	lost := w.doom()
+	behind := w.write(w.event("ItemUpdated", lost.key))[0]
+	w.drain()
+	record := w.find(w.deadLetters(), lost)
+	kafkatest.DeleteRecords(w.t, w.brokers, record.Topic, record.Partition, record.Offset+1)
+	w.heal()
+	require.Contains(w.t, w.release(lost.key), "2 records replayed, 0 lost events given up")
+	w.expect(lost, behind)
+	w.requireFreed()
 }
 
 // With two members, the key's new partition can belong to one that has never seen it fail.

@@ -82,7 +82,7 @@ func restoredDatabase(w *world) {
 	w.settle()
 }
 
-// lostKey follows "Lost keys" in docs/consume/restores.md, for a key that was repaired twice after the backup.
+// The key was repaired twice after the backup.
 func lostKey(w *world) {
 	w.setUp()
 	replica := w.start(next)
@@ -107,10 +107,57 @@ func lostKey(w *world) {
 	restore()
 	require.Contains(w.t, w.postrider("inbox", "blocked", "--group", w.name), "lost")
 
-	w.exec("DELETE FROM inbox_parked")
-	w.postrider("inbox", "rewind", "--group", w.name, "--to", "1h", "--yes")
 	w.start(next)
-	w.catchUp(dead...)
+	w.await("the key's later events to be parked", func() bool { return w.count("inbox_parked") == len(w.expected) })
+	require.Contains(w.t, w.release(first.key), "6 records replayed, 0 lost events given up")
+	w.requireFreed()
+}
+
+func (w *world) release(key string) string {
+	return w.postrider("inbox", "release", "--group", w.name, "--key", key, "--reason", "test", "--yes")
+}
+
+func (w *world) requireFreed() {
+	w.t.Helper()
+	w.awaitBooked(len(w.expected))
+	w.drain()
+	w.requireLedger()
+	require.Zero(w.t, w.count("inbox_parked"))
+}
+
+// The backup has one discarded event parked, and predates the other. Their handler would now succeed.
+func restoredDiscards(w *world) {
+	w.setUp()
+	replica := w.start(next)
+	parked := w.doom()
+	behind := w.write(w.event("ItemUpdated", parked.key))[0]
+	w.settle(parked.id+" permanent", behind.id+" behind")
+	restore := w.backUp()
+	unread := w.doom()
+	w.drain()
+	w.postrider("deadletters", "discard", "--group", w.name, parked.id, unread.id, "--yes")
+	w.replayAll()
+	w.expect(behind)
+	w.expect(w.write(w.event("ItemUpdated", unread.key))...)
+	w.requireFreed()
+	w.heal()
+
+	replica.end(syscall.SIGTERM)
+	restore()
+	require.Contains(w.t, w.postrider("inbox", "resume", "--group", w.name, "--yes"), "repeated 2 discards")
+	w.start(next)
+	require.Contains(w.t, w.release(parked.key), "1 record replayed, 0 lost events given up")
+	w.requireFreed()
+	require.NotContains(w.t, w.postrider("inbox", "resume", "--group", w.name), "discard")
+
+	w.postrider("deadletters", "trim", "--group", w.name, "--older-than", "0s", "--yes")
+	require.Empty(w.t, slices.Concat(w.records(w.name+".dead"), w.records(w.name+".replay")))
+	again := w.doom()
+	w.drain()
+	w.heal()
+	w.release(again.key)
+	w.expect(again)
+	w.requireFreed()
 }
 
 // The waiting event keeps the position still, so only the outage shows that later effects may be gone.
