@@ -138,6 +138,9 @@ func (b *inboxBackfill) run(ctx context.Context, g *openGroup) error {
 		j.Warn("the history is incomplete: " + text)
 	}
 	if len(plan.Gaps) > 0 || slices.ContainsFunc(windows, (*positions.Window).IsNew) {
+		if err := g.keepDiscards(ctx); err != nil {
+			return err
+		}
 		question := fmt.Sprintf("give group %s %s from the history of %s", printable(b.group), number(int(plan.Events()), "event"), number(len(plan.Gaps), "partition"))
 		err = g.change(ctx, question, "backfill-group", doc.details(), func() error {
 			defer func() { g.changed = doc.Sent }()

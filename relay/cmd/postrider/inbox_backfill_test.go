@@ -153,6 +153,22 @@ func TestInboxBackfill_SendsWhatTheGapHadAndTheInboxLacks(t *testing.T) {
 	require.Contains(t, h.backfill(exitDone), "has no gap")
 }
 
+func TestInboxBackfill_AndRewindKeepADiscardThatTheDatabaseLacks(t *testing.T) {
+	h := newHistory(t)
+	h.publish("a1", "d1")
+	h.expire()
+	h.copyTo("points.dead", "points", "d1")
+	h.run(exitDone, "deadletters", "discard", "--group", "points", "d1", "--yes")
+	h.consume(func(id string) bool { return id != "" })
+	h.backfill(exitDone)
+	require.Equal(t, []string{"@", "a1@0"}, h.got(), "only the discard precedes a1")
+
+	execute(t, h.db, "DELETE FROM inbox_events")
+	h.apply("a2")
+	h.run(exitDone, "inbox", "rewind", "--to", "oldest", "--yes")
+	require.Equal(t, []string{"a2", "d1"}, h.inboxIDs())
+}
+
 func TestInboxBackfill_PutsAReplayedEventBeforeItsKeysNext(t *testing.T) {
 	h := newHistory(t)
 	h.publish("d1", "d2", "a1", "a2", "a3", "b1", "a4", "b2", "c1")

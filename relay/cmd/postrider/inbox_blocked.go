@@ -57,7 +57,7 @@ func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*store.T
 			c.talk("warning: waiting events may be missing: %s", printable(waitErr.Error()))
 		}
 		if i := slices.IndexFunc(found, func(w waits.Wait) bool { return w.Kind == waits.OffsetLost }); i >= 0 {
-			c.talk("warning: %s; see docs/runbook.md#when-a-consumers-offset-is-lost", printable(found[i].String()))
+			c.talk("warning: %s; see docs/operate/recipes.md#closing-a-gap", printable(found[i].String()))
 		}
 		if keys = blocked.WithWaits(keys, found, f.key); noTable && len(keys) > 0 { // Waits are known from Kafka alone.
 			c.talk("warning: inbox_parked is missing or unreadable in this database, so dead letters are not listed")

@@ -43,7 +43,7 @@ func (g *openGroup) drop(ctx context.Context) error {
 		return g.notInDatabase()
 	}
 	rows, _, err := g.inbox().Count(ctx)
-	open, _, lettersErr := g.letters(ctx)
+	open, lettersErr := g.openLetters(ctx)
 	if err := cmp.Or(err, lettersErr, g.requireStopped(ctx), g.inbox().RequireNoCascade(ctx)); err != nil {
 		return err
 	}

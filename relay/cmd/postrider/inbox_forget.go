@@ -18,7 +18,7 @@ type forgetting struct {
 }
 
 func planForgetting(ctx context.Context, g *openGroup, spans []positions.Span, since time.Time, types []string) (*forgetting, error) {
-	_, skips, err := g.letters(ctx)
+	skips, err := g.skips(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -109,28 +109,31 @@ func (g *openGroup) requireStopped(ctx context.Context) error {
 	return err
 }
 
-// letters returns the number of the group's open dead letters, and the events that it was told to pass over.
-func (g *openGroup) letters(ctx context.Context) (open int, skips inboxtable.Skips, err error) {
-	if skips, err = g.inbox().Skips(ctx); err != nil {
-		return 0, nil, err
+// skips returns the events that the group was told to pass over, by a discard or by inbox skip.
+func (g *openGroup) skips(ctx context.Context) (inboxtable.Skips, error) {
+	skips, err := g.inbox().Skips(ctx)
+	if err != nil {
+		return nil, err
 	}
+	discards, err := g.discards(ctx)
+	for _, d := range discards {
+		skips.Add(d.EventID)
+	}
+	return skips, err
+}
+
+// openLetters counts the group's open dead letters, or those of some events.
+func (g *openGroup) openLetters(ctx context.Context, ids ...string) (int, error) {
 	topic, err := deadletters.New(g.target.Cluster, ops.FindDeadLetterTopic(ctx, g.target.Cluster, g.group))
 	if err != nil {
-		return 0, nil, err
+		return 0, err
 	}
 	defer topic.Close()
-	_, err = topic.History(ctx, func(l *deadletters.Letter, _ *kgo.Record) error {
-		if l.Group == g.group && l.State == deadletters.Open {
-			open++
-		} else if l.Group == g.group && l.State == deadletters.Discarded {
-			skips.Add(l.EventID)
-		}
-		return nil
-	})
+	_, open, err := topic.List(ctx, deadletters.Filter{Group: g.group, IDs: ids}, 0)
 	if ops.NoTopic(err) {
-		err = nil
+		return 0, nil
 	}
-	return open, skips, err
+	return open, err
 }
 
 func (g *openGroup) warnOfUnseenTopics() {

@@ -82,7 +82,11 @@ func (g *openGroup) moveTo(ctx context.Context, next *positions.Group, to string
 	if err != nil {
 		return 0, err
 	}
-	own, skips, err := g.requireNothingPending(ctx, parked)
+	own, err := g.requireNothingPending(ctx, parked)
+	if err != nil {
+		return 0, err
+	}
+	skips, err := g.skips(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -112,22 +116,22 @@ func (g *openGroup) requireUnused(ctx context.Context, next *positions.Group, to
 }
 
 // requireNothingPending refuses to strand events in topics that the new name does not read. It returns those topics.
-func (g *openGroup) requireNothingPending(ctx context.Context, parked int64) (own []string, skips inboxtable.Skips, err error) {
+func (g *openGroup) requireNothingPending(ctx context.Context, parked int64) (own []string, err error) {
 	pending := &event.SetupError{Kind: event.SetupConflict, Thing: "group " + g.group,
 		Fix: "replay or discard the dead letters, and let a consumer with the old name finish that; see postrider inbox blocked --group " + shellquote.Word(g.group)}
-	open, skips, err := g.letters(ctx)
+	open, err := g.openLetters(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	} else if open > 0 || parked > 0 {
 		pending.Reason = fmt.Sprintf("has %s and %s", number(open, "open dead letter"), number(int(parked), "parked event"))
-		return nil, nil, pending
+		return nil, pending
 	}
 	topics, err := copies.Find(ctx, g.client, g.group)
 	for _, t := range topics {
 		if own = append(own, t.Name); t.Unread {
 			pending.Reason, pending.Fix = "has unread records in "+t.Name, "run a consumer with the old name until it has read them"
-			return nil, nil, pending
+			return nil, pending
 		}
 	}
-	return own, skips, err
+	return own, err
 }

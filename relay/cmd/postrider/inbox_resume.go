@@ -10,9 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
-	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 )
 
@@ -24,8 +22,8 @@ func inboxResumeCommand(c *cli) *cobra.Command {
 		Long: "After a restore, run this before the group's consumers start. It repeats the discards of dead letters that the\n" +
 			"consumer's database lacks, so that those events are not tried again, and the replays of events without a key.\n" +
 			"If Kafka has deleted records that the group had not read, accept the loss, by moving its positions in the consumer's\n" +
-			"database to the oldest records that are left. If the outbox still has those events, publish them again with\n" +
-			"postrider events replay.\n" +
+			"database to the oldest records that are left. If an outbox or its archives still have those events, use\n" +
+			"postrider inbox backfill instead.\n" +
 			"If the group has read its topics with another database, make Kafka's offsets the positions of this one. The group\n" +
 			"must then have no members, no open dead letters and no unread replays.\n" +
 			"Each of these is confirmed separately. A consumer that waits continues by itself.",
@@ -91,9 +89,9 @@ func (g *openGroup) acceptGaps(ctx context.Context) error {
 	case len(found) == 0:
 		g.c.talk("Kafka has deleted nothing that group %s still needs", printable(g.group))
 	case g.dryRun:
-		g.c.talk("would give up these offsets")
+		g.c.talk("would give up these offsets; to get their events from the outbox instead, see docs/operate/recipes.md#closing-a-gap")
 	default:
-		g.c.talk("gave up these offsets; to get their events from the outbox, see docs/runbook.md#when-a-consumers-offset-is-lost")
+		g.c.talk("gave up these offsets")
 	}
 	return err
 }
@@ -139,13 +137,7 @@ func (g *openGroup) adoptOffsets(ctx context.Context, offsets []positions.Offset
 
 // requireNoDeadLetters protects the keys that only the other database knows as parked.
 func (g *openGroup) requireNoDeadLetters(ctx context.Context) error {
-	topic, err := deadletters.New(g.target.Cluster, ops.FindDeadLetterTopic(ctx, g.target.Cluster, g.group))
-	if err != nil {
-		return err
-	}
-	defer topic.Close()
-	_, open, err := topic.List(ctx, deadletters.Filter{Group: g.group}, 0)
-	if err != nil && !ops.NoTopic(err) {
+	if open, err := g.openLetters(ctx); err != nil {
 		return err
 	} else if open > 0 {
 		return g.wouldBeOvertaken(number(open, "open dead letter"),

@@ -48,6 +48,15 @@ func (g *openGroup) repeatDiscards(ctx context.Context, discards []deadletters.D
 	return ids, g.repeat(ctx, "discard", ids, func() error { return inbox.MarkDiscarded(ctx, ids) })
 }
 
+// keepDiscards precedes a command that brings old events to a database which may be new or restored.
+func (g *openGroup) keepDiscards(ctx context.Context) error {
+	discards, err := g.discards(ctx)
+	if err == nil {
+		_, err = g.repeatDiscards(ctx, discards)
+	}
+	return err
+}
+
 // repeatKeylessReplays returns the ids of the events without a key that a restore has parked again. They block
 // nothing, so neither inbox blocked nor inbox release finds them.
 func (g *openGroup) repeatKeylessReplays(ctx context.Context) ([]string, error) {

@@ -106,6 +106,9 @@ func (r *inboxRewind) run(ctx context.Context, g *openGroup, to time.Time) error
 
 // rewind forgets first. If it is interrupted and a consumer starts, no handler runs before the command is repeated.
 func (r *inboxRewind) rewind(ctx context.Context, g *openGroup, moves []positions.Move, f *forgetting) error {
+	if err := g.keepDiscards(ctx); err != nil {
+		return err
+	}
 	offsets, starts := 0, []string{}
 	for _, m := range moves {
 		offsets += int(m.From - m.To)

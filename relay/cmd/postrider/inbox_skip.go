@@ -12,8 +12,6 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 )
 
@@ -110,17 +108,10 @@ func (g *openGroup) notInDatabase() error {
 
 // requireNoLetter refuses what would leave a dead letter open for an event that can no longer be applied.
 func (g *openGroup) requireNoLetter(ctx context.Context, id string) error {
-	topic, err := deadletters.New(g.target.Cluster, ops.FindDeadLetterTopic(ctx, g.target.Cluster, g.group))
-	if err != nil {
-		return err
-	}
-	defer topic.Close()
-	_, open, err := topic.List(ctx, deadletters.Filter{Group: g.group, IDs: []string{id}}, 0)
+	open, err := g.openLetters(ctx, id)
 	if open > 0 {
 		return &event.SetupError{Kind: event.SetupConflict, Thing: "event " + id, Reason: "is a dead letter",
 			Fix: "give it up with: postrider deadletters discard --group " + shellquote.Word(g.group) + " " + shellquote.Operand(id) + " --reason TEXT"}
-	} else if ops.NoTopic(err) {
-		return nil
 	}
 	return err
 }
