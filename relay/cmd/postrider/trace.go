@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
+	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -95,7 +96,7 @@ func (c *cli) openInbox(ctx context.Context, text string) (group string, box ver
 	if err != nil || group == "" || !strings.Contains(url, ":") || strings.Contains(group, "://") {
 		return "", box, &usageError{thing: "--inbox", reason: "expects a group and a database URL", next: "use GROUP=URL, or GROUP=env:VARIABLE with that variable set"}
 	}
-	box.Dialect = store.DialectOf(url)
+	box.Engine, box.Dialect = db.EngineOf(url), store.DialectOf(url)
 	box.DB, box.Err = store.OpenDatabase(ctx, url, store.ExistingFile)
 	if setup := event.AsSetup(box.Err); setup != nil {
 		setup.Fix = "check --inbox"

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,12 +13,12 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
-	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 type verifyFlags struct {
 	period              event.Period
 	reason              string
+	inboxes, ignored    []string
 	limit               int
 	repair, dryRun, yes bool
 }
@@ -35,14 +34,20 @@ func verifyCommand(c *cli) *cobra.Command {
 			"exit code 3, but are not repaired. An empty range fails if created_at has no zone and outbox.time_zone is unset.\n\n" +
 			"--repair publishes the missing events again, after any newer events of their keys. After replacing another producer\n" +
 			"or changing Kafka clusters, pass the cutover as --since, or older events can look missing and be repeated.\n" +
-			"So can those from before a route changed, if the table has no kafka_offset column.",
-		Example: "  postrider verify --since 24h\n  postrider verify --since 2026-03-01 --until 2026-03-02 --repair --dry-run",
-		Args:    args(cobra.NoArgs),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context(), c) },
+			"So can those from before a route changed, if the table has no kafka_offset column.\n\n" +
+			"--inbox also sorts each published event of a group's topics into applied, discarded, dead, waiting, unread and missing.\n" +
+			"The last four are findings, and so is a type without any inbox row, unless --ignore-type names it.\n" +
+			"A range that reaches before retention.sent or the inbox's horizon cannot be proven, and exits with 3.",
+		Example: "  postrider verify --since 24h\n  postrider verify --since 2026-03-01 --until 2026-03-02 --repair --dry-run\n" +
+			"  postrider verify --since 7d --until 5m --inbox inventory=env:INVENTORY_URL --ignore-type OrderViewed",
+		Args: args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context(), c) },
 	}
 	fl := cmd.Flags()
 	registerPeriod(cmd, &f.period)
 	fl.IntVar(&f.limit, "limit", 1000, "maximum findings of each kind to list, and events to repair")
+	fl.StringArrayVar(&f.inboxes, "inbox", nil, "check that a group has applied the events; GROUP=URL or GROUP=env:VARIABLE of its database")
+	fl.StringArrayVar(&f.ignored, "ignore-type", nil, "an event type that the group ignores; may be repeated")
 	fl.BoolVar(&f.repair, "repair", false, "queue the missing events to be sent again")
 	fl.StringVar(&f.reason, "reason", "verify --repair", "reason to store in the audit table")
 	fl.BoolVar(&f.dryRun, "dry-run", false, dryRunUsage)
@@ -54,12 +59,15 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 	if f.limit < 1 {
 		return &usageError{thing: "--limit", reason: "must be at least 1"}
 	}
-	if envref.Lookup(c.environ, "GOGC")+envref.Lookup(c.environ, "GOMEMLIMIT") == "" { // the live heap is small, so the default collects too often
-		defer debug.SetGCPercent(debug.SetGCPercent(600))
-		defer debug.SetMemoryLimit(debug.SetMemoryLimit(80 << 20))
+	inbox, err := f.openInbox(ctx, c)
+	if err != nil {
+		return because(ctx, err)
+	} else if inbox != nil {
+		defer func() { _ = inbox.DB.Close() }()
 	}
+	defer c.limitMemory(80 << 20)()
 	return c.withChecker(ctx, func(cfg *store.Target, store store.Outbox, checker *verify.Checker) error {
-		report, err := checker.Verify(ctx, store, verify.Options{Period: f.period, Limit: f.limit})
+		report, err := checker.Verify(ctx, store, verify.Options{Period: f.period, Limit: f.limit, Inbox: inbox, Progress: c.counter()})
 		if err != nil {
 			return indexAdvice(ctx, err, store, func(t *sqlstore.Admin) string { return t.Columns.CreatedAt })
 		}
@@ -151,6 +159,12 @@ func drawReport(t *table, r *verify.Report) {
 	t.row(fmt.Sprintf("not findings: %d unsent, %d expired, %d compacted, %d replayed", r.Unsent, r.Expired, r.Compacted, r.Replayed))
 	for _, note := range r.Notes {
 		t.row(note)
+	}
+	if r.Inbox != nil {
+		drawInbox(t, r.Inbox)
+	}
+	if r.Unprovable != "" {
+		t.row(r.Unprovable)
 	}
 }
 

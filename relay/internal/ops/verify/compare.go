@@ -59,6 +59,8 @@ type entry struct {
 
 	WithCredentials *entry // of a row: the other value that its record may have; see valueWithCredentials
 
+	Delivery *delivery // of a row without a receipt, until its records are found
+
 	Replay bool   // an operator had it sent again
 	Seq    int64  // the row's rank in id order, from 1
 	RowKey uint64 // the key that the relay orders by, which a route may replace in the record
@@ -100,8 +102,8 @@ func (c *Checker) destination(row *event.EventRow) (record.Destination, *event.F
 	return to, failure
 }
 
-// expected summarizes the record that a relay with this configuration builds from the row. It also returns its key.
-func (c *Checker) expected(row *event.EventRow) (*entry, []byte, error) {
+// expected summarizes the record that a relay with this configuration builds from the row. It also returns that record.
+func (c *Checker) expected(row *event.EventRow) (*entry, *event.Record, error) {
 	if row.Malformed != nil {
 		return nil, nil, row.Malformed
 	}
@@ -147,7 +149,7 @@ func (c *Checker) expected(row *event.EventRow) (*entry, []byte, error) {
 	if row.Receipt != nil && row.Receipt.Offset >= 0 {
 		e.At.Partition, e.At.Offset = row.Receipt.Partition, row.Receipt.Offset
 	}
-	return e, record.Key, nil
+	return e, &record, nil
 }
 
 // unavailable is the error for an event that cannot be encoded for now. It says nothing about the event.

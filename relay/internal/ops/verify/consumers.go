@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
@@ -50,6 +51,7 @@ func (g *Group) InboxNote() string {
 // Inbox is a consumer group's database, or why it could not be opened.
 type Inbox struct {
 	DB      *sql.DB
+	Engine  outbox.Dialect
 	Dialect db.Dialect
 	Err     error
 }

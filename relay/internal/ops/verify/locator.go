@@ -32,7 +32,7 @@ func (c *Checker) locate(ctx context.Context, events func(func(*event.EventRow) 
 	wanted := map[string]map[string][]sought{} // by topic and event id
 	err := events(func(row *event.EventRow) error {
 		found = append(found, store.Location{})
-		e, key, err := c.expected(row)
+		e, built, err := c.expected(row)
 		if event.AsSetup(err) != nil {
 			return err
 		} else if err != nil { // It cannot have been published as it is.
@@ -42,7 +42,7 @@ func (c *Checker) locate(ctx context.Context, events func(func(*event.EventRow) 
 		if err != nil {
 			return err
 		}
-		if t.place(e, key); wanted[t.Topic] == nil {
+		if t.place(e, built.Key); wanted[t.Topic] == nil {
 			wanted[t.Topic] = map[string][]sought{}
 		}
 		s := sought{e, len(found) - 1, e.Time - clockTolerance}

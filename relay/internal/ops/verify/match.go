@@ -24,14 +24,16 @@ type matcher struct {
 	overtaken int64                 // rows with a short delay that a later row of their key preceded
 	prefix    string                // outbox.event_id_prefix
 	producers map[string]*producers // by topic
+	delivered func(*delivery) error // It takes each entry.Delivery.
+	progress  Progress
 
 	byID, byKey, byClue extsort.Sorter[entry]
 }
 
 func newMatcher(topics map[string]*topic, limit, inMemory int) *matcher {
 	return &matcher{
-		Report: Report{Missing: []Finding{}, Doubled: []Finding{}, Altered: []Finding{}, OutOfOrder: []Finding{}, UnidentifiedEvents: []Finding{}, Notes: []string{}},
-		differ: digestDifferences, producers: map[string]*producers{}, byClue: sorter(clueOrder, inMemory),
+		Report:   Report{Missing: []Finding{}, Doubled: []Finding{}, Altered: []Finding{}, OutOfOrder: []Finding{}, UnidentifiedEvents: []Finding{}, Notes: []string{}},
+		progress: func(string, int64) {}, differ: digestDifferences, producers: map[string]*producers{}, byClue: sorter(clueOrder, inMemory),
 		topics: topics, limit: limit, byID: sorter(idOrder, inMemory), byKey: sorter(keyOrder, inMemory),
 	}
 }
@@ -117,7 +119,7 @@ func (m *matcher) report(list *[]Finding, total *int64, row *entry, detail strin
 
 func (m *matcher) finish(ctx context.Context) error {
 	var rows, records []*entry
-	neighbor := &entry{}
+	neighbor, compared := &entry{}, int64(0)
 	err := m.byID.Drain(ctx, func(e *entry) error {
 		if len(rows) > 0 && (e.Group != rows[0].Group || e.ID != rows[0].ID) {
 			if err := m.join(rows, records); err != nil {
@@ -129,7 +131,8 @@ func (m *matcher) finish(ctx context.Context) error {
 		case e.Neighbor:
 			neighbor = e
 		case e.IsRow:
-			rows = append(rows, e)
+			rows, compared = append(rows, e), compared+1
+			m.progress("rows compared", compared)
 		case e.Unprefixed:
 			for _, row := range rows {
 				row.noteUnprefixed(e)
@@ -182,6 +185,14 @@ func (m *matcher) join(rows, records []*entry) error {
 		}
 		if len(own) > 0 {
 			m.compare(row, own)
+		}
+		if d := row.Delivery; d != nil {
+			if row.Delivery = nil; len(own) > 0 {
+				d.At = own[len(own)-1].At
+			}
+			if err := m.delivered(d); err != nil {
+				return err
+			}
 		}
 		if m.topics[row.At.Topic].compacted && (row.Found || row.Sum.Value == 0) {
 			successor := *row

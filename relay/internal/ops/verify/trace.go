@@ -165,7 +165,7 @@ func (c *Checker) traceWithoutRow(ctx context.Context, trace *Trace, name string
 }
 
 func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *event.EventRow) error {
-	want, key, err := c.expected(row)
+	want, built, err := c.expected(row)
 	if err != nil {
 		trace.Unseen = append(trace.Unseen, "the record: the row cannot be encoded: "+err.Error())
 		return nil
@@ -182,7 +182,7 @@ func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *event.Even
 		trace.Unseen = append(trace.Unseen, "the record: Kafka is only searched for rows marked as sent")
 		return nil
 	}
-	t.place(want, key)
+	t.place(want, built.Key)
 	got, history, err := c.find(ctx, t, want, cmp.Or(row.SentAt, row.UpdatedAt, row.CreatedAt))
 	if errors.Is(err, errSearchLimit) {
 		trace.Unseen = append(trace.Unseen, "the record: "+err.Error()+"; postrider verify has no such limit")

@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
@@ -52,4 +54,12 @@ func TestManual_Diagnose(t *testing.T) {
 	d.exec(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, status)
 		VALUES ('order-43-placed', 'Order', '43', 'OrderPlaced', '{}', 'SENT')`)
 	p.shows("verify")
+
+	topics, err := d.admin.ListTopics(t.Context(), "Order-events")
+	require.NoError(t, err)
+	id := topics["Order-events"].ID
+	d.exec(fmt.Sprintf("INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES ('inventory', 'position Order-events', '%x:1', 1)", id[:]))
+	d.exec("DELETE FROM outbox_events WHERE event_id = 'order-43-placed'")
+	d.exec("UPDATE outbox_events SET kafka_offset = 1 WHERE event_id = 'order-42-paid'") // A transaction's marker may or may not precede it.
+	p.shows("verify --since 24h --inbox")
 }
