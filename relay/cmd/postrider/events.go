@@ -24,10 +24,10 @@ import (
 func eventsCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "events",
-		Short:   "List, show, retry, discard and replay events",
+		Short:   "List, show, retry, discard, replay and erase events",
 		Example: "  postrider events list --status DEAD\n  postrider events retry --status DEAD --error MESSAGE_TOO_LARGE",
 	}
-	cmd.AddCommand(eventsListCommand(c), eventsShowCommand(c), eventsRetryCommand(c), eventsDiscardCommand(c), eventsReplayCommand(c), eventsAuditCommand(c))
+	cmd.AddCommand(eventsListCommand(c), eventsShowCommand(c), eventsRetryCommand(c), eventsDiscardCommand(c), eventsReplayCommand(c), eventsEraseCommand(c), eventsAuditCommand(c))
 	return cmd
 }
 

@@ -19,6 +19,18 @@ const (
 	pingTimeout  = 10 * time.Second
 )
 
+// AwaitLock is WithLock, but waits for another holder. It calls waiting once if there is one.
+func AwaitLock(ctx context.Context, table Table, waiting func(), f func(context.Context) error) error {
+	for waiting = sync.OnceFunc(waiting); ; {
+		if err := WithLock(ctx, table, f); !errors.Is(err, ErrBusy) {
+			return err
+		}
+		if waiting(); !task.Sleep(ctx, 300*time.Millisecond) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
 // WithLock runs f under the table's retention lock, and cancels it if the lock is lost.
 func WithLock(ctx context.Context, table Table, f func(context.Context) error) error {
 	lock, err := table.LockRetention(ctx)

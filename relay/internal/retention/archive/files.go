@@ -34,31 +34,41 @@ func (d directory) write(name string, h header, rows source) error {
 		return err
 	}
 	removeStale(temp)
-	f, err := os.CreateTemp(temp, tempPrefix)
+	partial, sum, err := d.writePartial(temp, h, rows)
+	defer func() { _ = os.Remove(partial) }()
 	if err != nil {
 		return err
-	}
-	defer func() { _, _ = f.Close(), os.Remove(f.Name()) }()
-	hash := sha256.New()
-	if err := encode(io.MultiWriter(f, hash), h, rows); err != nil {
-		return err
-	}
-	if err := errors.Join(d.sync(f), f.Close()); err != nil {
-		return err
-	}
-	sum := hash.Sum(nil)
-	if err := verify(f.Name(), sum); err != nil {
-		return fmt.Errorf("verify the written file: %w", err)
 	}
 	hour := filepath.Join(d.path, time.Now().UTC().Format("2006-01-02T15"))
 	if err := os.MkdirAll(hour, 0o700); err != nil {
 		return err
 	}
 	// With the hash in the name, a batch whose delete keeps failing replaces its own file and no other.
-	if err := os.Rename(f.Name(), filepath.Join(hour, fmt.Sprintf("%s-%x%s", name, sum[:12], extension))); err != nil {
+	if err := os.Rename(partial, filepath.Join(hour, fmt.Sprintf("%s-%x%s", name, sum[:12], extension))); err != nil {
 		return err
 	}
 	return errors.Join(d.syncDir(hour), d.syncDir(d.path))
+}
+
+// writePartial writes, syncs and verifies a temporary file in dir. The caller renames or removes it, also after an error.
+func (d directory) writePartial(dir string, h header, rows source) (path string, sum []byte, err error) {
+	f, err := os.CreateTemp(dir, tempPrefix)
+	if err != nil {
+		return "", nil, err
+	}
+	defer func() { _ = f.Close() }()
+	hash := sha256.New()
+	if err := encode(io.MultiWriter(f, hash), h, rows); err != nil {
+		return f.Name(), nil, err
+	}
+	if err := errors.Join(d.sync(f), f.Close()); err != nil {
+		return f.Name(), nil, err
+	}
+	sum = hash.Sum(nil)
+	if err := verify(f.Name(), sum); err != nil {
+		return f.Name(), nil, fmt.Errorf("verify the written file: %w", err)
+	}
+	return f.Name(), sum, nil
 }
 
 func verify(path string, sum []byte) error {

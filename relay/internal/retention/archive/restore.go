@@ -117,6 +117,9 @@ func (r *restorer) file(ctx context.Context, path string) error {
 		r.skipFile(path, err)
 		return nil
 	}
+	if lowest == math.MaxInt64 && highest == 0 { // An erasure has emptied it.
+		return nil
+	}
 	if r.IntegerIDs() {
 		// A sequence that is advanced past the last partition would fail every writer.
 		for _, id := range []int64{min(lowest, highest), highest} {

@@ -21,7 +21,7 @@ func NewSite(ctx context.Context, cfg *Target, q Queue, search func(context.Cont
 	if err != nil {
 		return nil, err
 	}
-	polled, columns := markedTable{q.Server(), q}, q.SQL().Columns
+	polled, columns := markedTable{q.Server(), q, cfg.Table().Name}, q.SQL().Columns
 	o := lineage.Options{
 		Table: polled, Outbox: cfg.Outbox.Name, EventIDPrefix: cfg.Outbox.EventIDPrefix, Addresses: addressesOf(cfg),
 		NoLanes: cfg.Relay.Claim != event.ClaimLanes, LogOnly: cfg.LogOnly(), KeepsSent: q.SQL().KeepsSent(),

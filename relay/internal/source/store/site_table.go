@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"slices"
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -12,7 +13,8 @@ import (
 // markedTable implements lineage.Table for a table whose rows show their state.
 type markedTable struct {
 	position.Server
-	q Queue
+	q           Queue
+	outboxTable string // as configured
 }
 
 func (t markedTable) Identity(ctx context.Context) (string, error) { return t.q.Identity(ctx) }
@@ -25,14 +27,29 @@ func (t markedTable) Find(ctx context.Context, w position.Witness) (lineage.Find
 		return lineage.Absent, nil
 	}
 	switch rows, err := t.q.SQL().Rows(ctx, []string{w.Row}); {
-	case err != nil, len(rows) == 0:
+	case err != nil:
 		return lineage.Absent, err
+	case len(rows) == 0 && t.wasErased(ctx, w.Row):
+		return lineage.Sent, nil
+	case len(rows) == 0:
+		return lineage.Absent, nil
 	case position.WitnessOf(w.Row, rows[0].ID, rows[0].AggregateID) != w:
 		return lineage.Reused, nil
 	case rows[0].State != event.StateSent:
 		return lineage.Unmarked, nil
 	}
 	return lineage.Sent, nil
+}
+
+// wasErased tells a sent row that an operator has erased from one that this database never had. A relay need not be able to read
+// the audit table.
+func (t markedTable) wasErased(ctx context.Context, row string) bool {
+	a := t.q.SQL()
+	if t.outboxTable == "" || !a.KeepsSent() {
+		return false
+	}
+	erased, _ := a.AuditLog(t.outboxTable).ErasedRows(ctx, t.outboxTable)
+	return slices.Contains(erased, row)
 }
 
 func (t markedTable) Continues(ctx context.Context, last position.Witness) (bool, error) {

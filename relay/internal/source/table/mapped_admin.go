@@ -173,3 +173,14 @@ func (a adminTable) details(ctx context.Context, where string, fields []mapping.
 		return nil
 	})
 }
+
+// Forget implements sqlstore.Mapped. A relay's sweep would do the same later.
+func (a adminTable) Forget(ctx context.Context, ids []string) error {
+	if !a.hasCompanion {
+		return nil
+	}
+	if _, err := a.db.Write(ctx, a.deleteRetries(asRowIDs(ids))); err != nil {
+		return fmt.Errorf("delete from %s: %w", a.companion, err)
+	}
+	return nil
+}

@@ -34,6 +34,8 @@ type Mapped interface {
 	Layout
 	Redirected() string
 	NoteTopic(ctx context.Context, id, topic string) (stored bool, err error)
+	// Forget deletes the companion rows of rows that are deleted.
+	Forget(ctx context.Context, ids []string) error
 }
 
 // redirected is the condition that a row's topic is in a redirect note.
