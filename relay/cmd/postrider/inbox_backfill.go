@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/backfill"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 
+	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -74,12 +74,7 @@ func (b *inboxBackfill) open(ctx context.Context, c *cli) error {
 		return err
 	}
 	defer func() { _ = box.DB.Close() }()
-	engine := outbox.Postgres
-	for _, e := range []outbox.Dialect{outbox.MySQL, outbox.SQLite} {
-		if store.DialectOf(string(e)) == box.Dialect {
-			engine = e
-		}
-	}
+	engine := db.EngineOf(box.URL)
 	b.group = group
 	return c.onGroup(ctx, &openGroup{groupFlags: &b.groupFlags, table: ops.TableOn(engine, box.DB), db: box.DB, dialect: engine}, cfg, b.run)
 }

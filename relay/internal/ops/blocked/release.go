@@ -160,7 +160,7 @@ func (g *Group) giveUp(ctx context.Context, k Key, copies map[string]*deadletter
 
 var errNeedsDatabase = &event.SetupError{Kind: event.SetupConflict, Thing: "release",
 	Reason: "the key is still blocked, and only the consumer's database knows by which of its events in Kafka",
-	Fix:    "run postrider inbox release with database.url set to the consumer's database"}
+	Fix:    "set database.url to the consumer's database, and run: postrider inbox release --group GROUP --key KEY --reason TEXT"}
 
 // askConsumer has the group give up on the events before the key's first record. The request precedes the replayed records in
 // their partition. Only the consumer knows those events, so the request is withheld if Kafka may still have one of them.

@@ -20,16 +20,9 @@ type File struct {
 // Files lists archive files, or those in directories.
 func Files(paths []string) (files []File, err error) {
 	for _, root := range paths {
-		err := walk(root, func(path string, err error) error {
-			file := File{Path: path}
-			if err == nil {
-				file.header, err = file.decode(func(record) error { return errStop })
-			}
-			if err != nil && !errors.Is(err, errStop) {
-				return unreadable(path, err)
-			}
+		err := Each(root, func(file File, err error) error {
 			files = append(files, file)
-			return nil
+			return err
 		})
 		if err != nil {
 			return nil, err
