@@ -17,7 +17,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/backfill"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 
-	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
 
@@ -74,9 +73,8 @@ func (b *inboxBackfill) open(ctx context.Context, c *cli) error {
 		return err
 	}
 	defer func() { _ = box.DB.Close() }()
-	engine := db.EngineOf(box.URL)
 	b.group = group
-	return c.onGroup(ctx, &openGroup{groupFlags: &b.groupFlags, table: ops.TableOn(engine, box.DB), db: box.DB, dialect: engine}, cfg, b.run)
+	return c.onGroup(ctx, &openGroup{groupFlags: &b.groupFlags, table: ops.TableOn(box.Engine, box.DB), db: box.DB, dialect: box.Engine}, cfg, b.run)
 }
 
 // loadOutboxes returns the configuration whose cluster the group reads.
