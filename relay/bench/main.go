@@ -109,6 +109,7 @@ func main() {
 			"  flat       what an event costs with a small and a large backlog, and above many sent rows; what a restart reads\n"+
 			"  prune      rows deleted a second out of -events, compared with a raw DELETE loop\n"+
 			"  ops        status, trace and doctor on -kept rows and a tenth as many; verify of -events compared with their drain\n"+
+			"  history    verify --inbox of -events compared with verify; their backfill, alone and with the Go consumer\n"+
 			"  console-pages  each page of the web console, uncached, on -kept rows and a tenth as many\n"+
 			"  console-drain  drain of -events with ten open overviews, compared with none\n"+
 			"  scheduled  latency at -rate while -events scheduled events wait, compared with none\n"+
@@ -164,7 +165,7 @@ func run(ctx context.Context, s settings, what []string) error {
 	}
 	measures := map[string]func(context.Context, settings) error{
 		"drain": drain, "scheduled": scheduled, "writer": writerCost, "memory": memory, "idle": idle,
-		"lanes": lanesBeside, "flat": flat, "ops": ops,
+		"lanes": lanesBeside, "flat": flat, "ops": ops, "history": history,
 		"tenants": tenants, "soak": soak, "uuid": uuidDrain, "protect": protectCost, "convert": convertCost,
 		"console-pages": consolePages, "console-drain": consoleDrain,
 		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory, "warm-up": warmServers,
