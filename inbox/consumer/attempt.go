@@ -231,7 +231,7 @@ func (a *applier) guard(ctx context.Context, first *job, f func(context.Context)
 func recoverInto(err *error) {
 	if caught := recover(); caught != nil {
 		*err = &failure.Classified{Class: string(ClassPanic), Err: fmt.Errorf("handler panicked: %v", caught), Stack: string(debug.Stack()),
-			Panic: fmt.Sprintf("handler panicked with a %T at %s", caught, panicPlace())}
+			PanicType: fmt.Sprintf("%T", caught), PanicPlace: panicPlace()}
 	}
 }
 

@@ -36,8 +36,9 @@ func (j *job) explainWait(kind string, err error) {
 	if j.item.Failure = nil; kind == string(ClassBehind) { // Its key waits for a parked event, and is listed for that.
 		return
 	}
+	class, place := failure.Source(err)
 	j.item.Failure = &offsetmeta.Failure{Kind: kind, SQLState: pgerror.Of(err).Code, Attempts: j.past + j.tried, Next: offsetmeta.Stamp(j.item.Due),
-		ID: reportable(j.event.ID), Type: reportable(j.event.Type), First: j.pastFailure}
+		ID: reportable(j.event.ID), Type: reportable(j.event.Type), Class: offsetmeta.CodeName(class), Place: offsetmeta.CodeName(place), First: j.pastFailure}
 }
 
 // originOf returns the topic under which operators see a copy's wait, or nil if the record names none.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 
 	"github.com/postrider/postrider/internal/consumerlink"
@@ -29,8 +30,8 @@ func Conceal(err error) error {
 		return &reduced{setup.Reason, err}
 	}
 	var text string
-	if c := new(Classified); errors.As(err, &c) {
-		text = c.Panic
+	if c := new(Classified); errors.As(err, &c) && c.PanicType != "" {
+		text = "handler panicked with a " + c.PanicType + " at " + c.PanicPlace
 	}
 	eachError(err, func(e error) { text = cmp.Or(text, summary(e)) })
 	text = cmp.Or(text, typeOf(err))
@@ -43,13 +44,28 @@ func Conceal(err error) error {
 	return &reduced{text + " (its text is withheld, because the event has decrypted fields)", err}
 }
 
+// Source returns the type of an error, unless that is one of those which hold only a text. Only a panic has a place.
+func Source(err error) (class, place string) {
+	if c := new(Classified); errors.As(err, &c) && c.PanicType != "" {
+		return c.PanicType, path.Base(c.PanicPlace)
+	}
+	if err == nil || isWrapper(typeOf(err)) {
+		return "", ""
+	}
+	return typeOf(err), ""
+}
+
+func isWrapper(name string) bool {
+	return strings.HasPrefix(name, "*fmt.") || strings.HasPrefix(name, "*errors.") || strings.HasPrefix(strings.TrimPrefix(name, "*"), "failure.")
+}
+
 // typeOf names the first type in an error's chain that is more than a wrapper.
 func typeOf(err error) string {
 	name, inner := fmt.Sprintf("%T", err), errors.Unwrap(err)
 	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) > 0 {
 		inner = joined.Unwrap()[len(joined.Unwrap())-1]
 	}
-	if inner != nil && (strings.HasPrefix(name, "*fmt.") || strings.HasPrefix(name, "*errors.") || strings.HasPrefix(name, "*failure.")) {
+	if inner != nil && isWrapper(name) {
 		return typeOf(inner)
 	}
 	return name

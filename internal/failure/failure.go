@@ -42,7 +42,8 @@ type Classified struct {
 	Class string // A consumer.Class.
 	Err   error
 	Stack string // Only a panic has one.
-	Panic string // The type and the place of a panic.
+
+	PanicType, PanicPlace string
 }
 
 func (e *Classified) Error() string { return e.Err.Error() }

@@ -7,6 +7,7 @@ package offsetmeta
 import (
 	"encoding/hex"
 	"encoding/json"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -92,7 +93,21 @@ type Failure struct {
 	Type     string    `json:"type,omitempty"`
 	Origin   string    `json:"origin,omitempty"` // Only a record in a retry or replay topic has it.
 
+	// These name the error's type, and the file and line that raised it. They are set through CodeName.
+	Class string `json:"class,omitempty"`
+	Place string `json:"place,omitempty"`
+
 	First time.Time `json:"-"` // When a copy's original first failed. It becomes Event.Since.
+}
+
+var codeName = regexp.MustCompile(`^[\pL\pN_.*$:-]{1,80}$`)
+
+// CodeName returns the name of a type or a place, or "" if it is too long or could be other text.
+func CodeName(name string) string {
+	if !codeName.MatchString(name) {
+		return ""
+	}
+	return name
 }
 
 // These are the kinds of waits that are no consumer.Class.
@@ -139,7 +154,8 @@ func (r Report) Encode() string {
 }
 
 // shorten removes what readers need least, newest first: an event that waits as an older one does, then the names that they
-// can also find in the record, and only then a reason. So harmless waits do not crowd out a failure.
+// can also find in the record, then an error's class and place, and only then a reason. So harmless waits do not crowd out
+// a failure.
 func shorten(events []Event) []Event {
 	for i, e := range slices.Backward(events) {
 		if slices.ContainsFunc(events[:i], func(o Event) bool { return o.Kind == e.Kind && o.Origin == e.Origin && (o.Overdue || !e.Overdue) }) {
@@ -149,6 +165,12 @@ func shorten(events []Event) []Event {
 	for i, e := range slices.Backward(events) {
 		if e.ID != "" || e.Type != "" {
 			events[i].ID, events[i].Type = "", ""
+			return events
+		}
+	}
+	for i, e := range slices.Backward(events) {
+		if e.Class != "" || e.Place != "" {
+			events[i].Class, events[i].Place = "", ""
 			return events
 		}
 	}

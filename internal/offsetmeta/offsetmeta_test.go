@@ -76,3 +76,25 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestEncode_GivesUpAnErrorsClassBeforeAnotherKindOfWait(t *testing.T) {
+	t.Parallel()
+	var events []Event
+	for _, kind := range []string{RetryAfter, NoHandler, Database, Timeout, Pool, Forward} {
+		events = append(events, Event{Failure: Failure{Kind: kind, Class: strings.Repeat("c", 80), Place: strings.Repeat("p", 80)}})
+	}
+	got, _ := Decode(Report{Partitions: []Partition{{Events: events}}}.Encode())
+	if kept := got.Partitions[0].Events; len(kept) != len(events) || kept[0] != events[0] {
+		t.Errorf("got %+v", kept)
+	}
+}
+
+func TestCodeName_LetsNoTextThrough(t *testing.T) {
+	t.Parallel()
+	for name, kept := range map[string]bool{"*net.OpError": true, "my-app.py:12": true, "Outer$Inner": true, "订单错误": true,
+		"no account 7": false, "a\x1b": false, `struct { A int "tag" }`: false, strings.Repeat("a", 81): false} {
+		if got := CodeName(name); (got == name) != kept || !kept && got != "" {
+			t.Errorf("%q gives %q", name, got)
+		}
+	}
+}

@@ -245,6 +245,36 @@ def test_a_report_names_each_kind_of_wait_within_the_brokers_limit():
     assert {event["kind"] for event in partition["events"]} == {"retry-after", "no-handler"}
 
 
+def raised(fail):
+    with pytest.raises(BaseException) as caught:
+        fail()
+    return caught.value
+
+
+def parse_secret():
+    json.loads("secret")
+
+
+@pytest.mark.parametrize(
+    ("error", "name", "is_placed"),
+    [
+        (raised(parse_secret), "JSONDecodeError", True),
+        (ExceptionGroup("secret", [raised(parse_secret)]), "JSONDecodeError", True),
+        (type("secret 7", (Exception,), {})(), None, False),
+        (UnknownTypeError("secret"), None, False),
+    ],
+)
+def test_a_report_has_an_errors_class_and_its_place_in_the_service_but_no_text(error, name, is_placed):
+    w = World()
+    w.add(0, "a1")
+    w.run(lambda _: error)
+    w.now = 11
+    text = metadata({}, w.backlog.snapshots()[0])
+    [event] = json.loads(text.removeprefix("postrider waiting="))["partitions"][0]["events"]
+    place = f"test_backlog.py:{parse_secret.__code__.co_firstlineno + 1}" if is_placed else None
+    assert (event.get("class"), event.get("place"), "secret" in text) == (name, place, False)
+
+
 def test_a_replay_is_under_way_while_it_advances_and_shortly_after():
     now = 0
     watch = ReplayWatch(lambda: now)

@@ -74,6 +74,14 @@ func TestWait_ShowsInTheOffsetAndTheGaugeUntilItEnds(t *testing.T) {
 			report := w.awaitMetadata(0, `"overdue":true,"kind":"`+kind)
 			require.Regexp(t, `^postrider waiting=.*"offset":1,"since":"2.*"behind":2,.*"attempts":\d+,"next":"2.*"id":"e-0-1","type":"Changed"`, report)
 			require.NotRegexp(t, "secret|customer-7", report)
+			switch kind {
+			case "panic":
+				require.Regexp(t, `"class":"string","place":"waits_test.go:\d+"`, report)
+			case "database", "timeout":
+				require.Regexp(t, `"class":"\*\w+\.\w*Error"}`, report)
+			default: // The type of errors.New says nothing.
+				require.NotContains(t, report, `"class"`)
+			}
 			require.EqualValues(t, 1, w.committed(w.topic, 0))
 
 			fixed.Store(true)

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Iterable
 from itertools import islice
 
-from ._errors import UnreachableError, drop_tracebacks, error_class, error_code
+from ._errors import UnreachableError, drop_tracebacks, error_class, error_code, source
 from ._partition import Partition, Place, Snapshot
 from ._policy import Policy, outage_pause, wait_kind
 from ._record import Record, Step
@@ -201,6 +201,7 @@ class Backlog:
             record.kind, record.retry_at = wait_kind(error), now + outage_pause(record)
             return
         record.error_code, record.is_behind = error_code(error), error_class(error) == "behind"
+        record.error_source = source(error)
         record.attempts -= wait_kind(error) == "behind"
         if (pause := self._policy.pause(record, error, took, now)) is None:
             # Only a dead letter needs the error, whose traceback holds the handler's objects.

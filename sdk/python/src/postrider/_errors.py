@@ -2,6 +2,8 @@
 
 import os
 import re
+import sys
+import sysconfig
 import traceback
 from collections.abc import Iterator
 from datetime import timedelta
@@ -18,6 +20,9 @@ _QUOTED_ERROR = re.compile(r"\(\w+(\.\w+)+\) .*\n\[SQL: .*", re.DOTALL)
 # A deadlock ends MySQL's whole transaction, so the rollback to a savepoint then fails with this error.
 _NO_SAVEPOINT = "MySQL 1305"
 _LIBRARIES = tuple(directory + os.sep for directory in (os.path.dirname(__file__), sqlalchemy.__path__[0]))
+_STANDARD_LIBRARY = sysconfig.get_path("stdlib") + os.sep
+_INSTALLED = re.compile(r"[/\\](site|dist)-packages[/\\]")
+_CODE_NAME = re.compile(r"[\w.:-]{1,80}")
 
 
 class PermanentError(Exception):
@@ -146,6 +151,24 @@ def own_frames(error: BaseException) -> list[traceback.FrameSummary]:
     """The libraries' frames would bury the one that matters, which is in the handler."""
     frames = traceback.extract_tb(error.__traceback__)
     return [f for f in frames if not f.filename.startswith(_LIBRARIES) and "contextlib" not in f.filename]
+
+
+def source(error: BaseException) -> tuple[str, str]:
+    """Returns the class of a handler's error and its place. That is in the service's code, unless all is installed."""
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    if isinstance(error, ConsumerError):
+        return "", ""
+    frames = [(frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__)]
+    frames = [f for f in frames if not f[0].startswith((*_LIBRARIES, "<"))]
+    own = [f for f in frames if not _INSTALLED.search(f[0]) and not f[0].startswith(_STANDARD_LIBRARY)]
+    own = own or [f for f in frames if _INSTALLED.search(f[0])][:1]
+    place = f"{os.path.basename(own[-1][0])}:{own[-1][1]}" if own else ""
+    return _code_name(type(error).__name__), _code_name(place)
+
+
+def _code_name(name: str) -> str:
+    return sys.intern(name) if _CODE_NAME.fullmatch(name) else ""  # Thousands of waiting keys mostly have the same.
 
 
 def reason(error: BaseException, *, is_secret: bool = False) -> str:

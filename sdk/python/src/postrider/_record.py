@@ -71,6 +71,7 @@ class Record:
     turn: int = 0  # It changes whenever the record is scheduled or taken.
     error: BaseException | None = None  # It has been given up for this.
     error_code: str = ""
+    error_source: tuple[str, str] = ("", "")  # The class and the place of its last error.
     kind: str = ""  # Operators see its wait under this word.
     last_failure: str = ""
     disconnected: bool = False

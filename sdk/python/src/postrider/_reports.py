@@ -37,10 +37,12 @@ def metadata(fields: dict[str, Any], snapshot: Snapshot) -> str:
         encoded = encode(report)
         if len(encoded) <= METADATA_BYTES or not chosen:
             return encoded
-        if len(chosen) > len(oldest) or not (named := [event for event in chosen if "id" in event]):
+        # Readers can find the id and the type in the record, so those go first.
+        spare = [(e, name) for name in ("class", "place", "type", "id") for e in chosen if name in e]
+        if len(chosen) > len(oldest) or not spare:
             chosen.pop()
-        else:  # Readers can find the names in the record.
-            del named[-1]["id"], named[-1]["type"]
+        else:
+            del spare[-1][0][spare[-1][1]]
 
 
 def waits(blockers: Iterable[Blocker]) -> list[Wait]:
@@ -60,6 +62,8 @@ def _event(blocker: Blocker, now: datetime) -> dict[str, Any]:
         "sqlstate": code.startswith("SQLSTATE ") and code.removeprefix("SQLSTATE "),
         "attempts": record.kind and record.attempts,
         "next": record.kind and _stamp(now + timedelta(seconds=min(max(blocker.due_in, 0), 1e9))),
+        "class": record.error_source[0],
+        "place": record.error_source[1],
         "origin": record.is_replay and record.origin_topic,
     }
     since = _stamp(now - timedelta(seconds=blocker.waited))

@@ -178,6 +178,8 @@ final class Backlog {
         }
         delivery.failure = failure;
         delivery.sqlState = failure.sqlState();
+        delivery.errorClass = failure.errorClass();
+        delivery.errorPlace = failure.errorPlace();
         delivery.firstFailure = Objects.requireNonNullElseGet(delivery.firstFailure, Instant::now);
         delivery.attempts -= failure.kind == Kind.BEHIND || failure.kind == Kind.AHEAD ? 1 : 0;
         Duration pause = policy.pause(delivery, failure, took);

@@ -84,6 +84,8 @@ final class Delivery {
     /** It is kept, with its stack trace, only for a dead letter. */
     volatile Failure failure;
     volatile String sqlState;
+    volatile String errorClass;
+    volatile String errorPlace;
     volatile String waitsFor = "running";
     volatile String lastFailure;
     private byte[] packedHeaders;

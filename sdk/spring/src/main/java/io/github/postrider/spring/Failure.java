@@ -130,6 +130,28 @@ final class Failure extends RuntimeException {
         return stated != null && stated.code().startsWith("SQLSTATE") ? stated.error().getSQLState().intern() : null;
     }
 
+    /** Returns the class of the handler's error, or null. */
+    String errorClass() {
+        return getCause() == null ? null : getCause().getClass().getSimpleName();
+    }
+
+    /** Returns the error's innermost line in the handler's own packages, since a driver's says little, or null. */
+    String errorPlace() {
+        List<StackTraceElement> frames = Stream.ofNullable(getCause()).flatMap(e -> Stream.of(e.getStackTrace()))
+                .filter(frame -> frame.getLineNumber() > 0 && !frame.getClassName().matches(PLATFORM))
+                .dropWhile(Failure::isOurs).takeWhile(frame -> !isOurs(frame)).toList();
+        if (frames.isEmpty()) {
+            return null;
+        }
+        String root = frames.get(frames.size() - 1).getClassName().replaceFirst("^((\\w+\\.){0,2}).*", "$1");
+        return frames.stream().filter(frame -> frame.getClassName().startsWith(root)).findFirst()
+                .map(frame -> (frame.getFileName() + ":" + frame.getLineNumber()).intern()).orElseThrow();
+    }
+
+    private static boolean isOurs(StackTraceElement frame) {
+        return frame.getClassName().startsWith(Failure.class.getPackageName() + ".");
+    }
+
     /** Returns the database's error among the causes, or null. */
     private DatabaseError stated() {
         return DatabaseError.in(tree(getCause()));

@@ -95,6 +95,7 @@ final class Reports {
                 + text("since", now.minusNanos(blocker.waited()).truncatedTo(SECONDS))
                 + text("kind", delivery.waitsFor) + text("id", delivery.id) + text("type", delivery.type)
                 + text("sqlstate", delivery.sqlState)
+                + text("class", delivery.errorClass) + text("place", delivery.errorPlace)
                 + text("origin", delivery.replayed ? delivery.originTopic : null)
                 + (delivery.firstFailure == null ? "" : text("next", next) + ",\"attempts\":" + delivery.attempts)
                 + (blocker.behind() > 0 ? ",\"behind\":" + blocker.behind() : "")

@@ -229,6 +229,27 @@ class BacklogTest {
         assertThat(policy.pause(Service.delivery("e3", "Newer", "{}"), unknown, SECOND)).isNotNull();
     }
 
+    @Test
+    void aReportHasAnErrorsClassAndItsPlaceInTheServiceButNoText() {
+        var error = new IllegalStateException("secret");
+        error.setStackTrace(new StackTraceElement[] {
+            new StackTraceElement("java.util.Objects", "check", "Objects.java", 1),
+            new StackTraceElement("com.zaxxer.hikari.Pool", "take", "Pool.java", 2),
+            new StackTraceElement("com.shop.ledger.Accounts", "find", "Accounts.java", 3),
+            new StackTraceElement("com.shop.points.Points", "on", "Points.java", 4),
+            new StackTraceElement(Handlers.class.getName(), "handle", "Handlers.java", 5),
+            new StackTraceElement("io.micrometer.Observation", "observe", "Observation.java", 6)});
+        backlog.add(records(0, 1));
+        backlog.add(records(1, 1));
+        backlog.end(backlog.begin(), Failure.of(error));
+        backlog.end(backlog.begin(), failure(Kind.TIMEOUT));
+        pass(Duration.ofMinutes(1));
+        assertThat(Reports.metadata("group.dead", "", backlog.snapshots().get(new TopicPartition("events", 0))))
+                .contains("\"class\":\"IllegalStateException\",\"place\":\"Accounts.java:3\"").doesNotContain("secret");
+        assertThat(Reports.metadata("group.dead", "", backlog.snapshots().get(new TopicPartition("events", 1))))
+                .contains("timeout").doesNotContain("class", "place");
+    }
+
     private Policy policy(OnFailure onFailure) {
         return new Policy(Service.properties(onFailure), () -> now);
     }
