@@ -116,7 +116,11 @@ func (s *Server) guard(rt route, next http.Handler) http.Handler {
 			id.CSRF = "" // the form may predate a session opened in another tab, and carries its own credential
 		}
 		if err := checkSubmission(w, r, id.CSRF); err != nil {
-			s.fail(w, r, err)
+			if errors.Is(err, errStaleForm) && rt.Pattern == "/jobs" && r.ParseForm() == nil { // The user has signed in again in another tab.
+				s.showRefusal(w, r, r.PostForm, err)
+			} else {
+				s.fail(w, r, err)
+			}
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -137,9 +141,13 @@ func (s *Server) deny(w http.ResponseWriter, r *http.Request, id Identity, neede
 	case r.Method == http.MethodGet:
 		http.Redirect(w, r, s.url(signInPath, "next", r.URL.RequestURI()), http.StatusSeeOther)
 	default:
-		s.renderSignIn(w, r, "", problem(http.StatusUnauthorized, "access.session_ended"))
+		r.Body = http.MaxBytesReader(w, r.Body, maxRequestBody)
+		_ = r.ParseForm() // Without the form, signing in leads to its page.
+		s.renderSignIn(w, r, s.formAddress(r), problem(http.StatusUnauthorized, "access.session_ended"))
 	}
 }
+
+var errStaleForm = problem(http.StatusForbidden, "access.invalid_csrf_token")
 
 func checkSubmission(w http.ResponseWriter, r *http.Request, csrf string) error {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
@@ -159,7 +167,7 @@ func checkSubmission(w http.ResponseWriter, r *http.Request, csrf string) error 
 	form, _ := url.ParseQuery(string(body)) // JSON requests use the header
 	sent := cmp.Or(r.Header.Get("X-CSRF-Token"), form.Get("csrf"))
 	if csrf != "" && subtle.ConstantTimeCompare([]byte(sent), []byte(csrf)) != 1 {
-		return problem(http.StatusForbidden, "access.invalid_csrf_token")
+		return errStaleForm
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func describeDeadLetterPlan(verb string, act deadletters.Act, found deadletters.
 		p.Warnings = append(p.Warnings, stayBlocked(found))
 	}
 	for _, l := range found.Letters[:min(len(found.Letters), deadLetterSample)] {
-		p.Sample = append(p.Sample, planItem{EventID: l.EventID, Type: l.Type, Key: ops.DeadLetterOf(&l).Key, Error: l.Reason})
+		p.Sample = append(p.Sample, planItem{EventID: l.EventID, Type: l.Type, Key: ops.DeadLetterOf(&l).Key, Error: ops.DeadLetterCause(l.Class, l.Reason)})
 	}
 	return p
 }

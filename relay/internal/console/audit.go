@@ -85,6 +85,10 @@ func (s *Server) listAudit(r *http.Request) (*auditPage, error) {
 		}
 		e.Summary.EventIDs = ids[at:min(len(ids), at+auditIDsShown)]
 		e.MoreIDs = len(ids) - len(e.Summary.EventIDs)
+		e.Summary.Keys = slices.DeleteFunc(e.Summary.Keys, func(key string) bool {
+			return search == "" || key == e.Summary.Filters["key"] || !strings.Contains(strings.ToLower(key), strings.ToLower(search))
+		})
+		e.Summary.Keys = e.Summary.Keys[:min(len(e.Summary.Keys), auditIDsShown)]
 		page.Entries = append(page.Entries, e)
 	}
 	return page, nil

@@ -31,6 +31,13 @@ type blockedList struct {
 	Inbox bool          `json:"inbox"` // the group's inbox_parked is in this database; otherwise only Kafka was read
 
 	Waiting []waits.Wait `json:"waiting"` // events that have not been given up, so their keys cannot be released
+	// UnlistedKeys wait too, but the consumer has not named them. Any key that is not listed may be among them.
+	UnlistedKeys int `json:"unlisted_keys,omitempty"`
+
+	Cut     bool        `json:"-"` // There are more than maxBlockedKeys.
+	Unread  bool        `json:"-"` // Not all waits could be read.
+	Stopped bool        `json:"-"` // Whole partitions wait, and the key may be in one of them.
+	Gaps    []waits.Gap `json:"-"`
 
 	group             ops.GroupDeadLetters
 	deadTopic, caveat string
@@ -38,7 +45,7 @@ type blockedList struct {
 
 // withGroup gives access to a group's topics, and to the relay's database if inbox is set.
 func (s *Server) withGroup(ctx context.Context, name string, inbox bool, f func(*blocked.Group) error) error {
-	g := &blocked.Group{Name: name, Cluster: s.Config.Cluster}
+	g := &blocked.Group{Name: name, Cluster: s.Config.Cluster, Backdated: s.Config.Record.Timestamp != ""}
 	if inbox {
 		b, err := s.backend(ctx)
 		if err != nil {
@@ -78,11 +85,21 @@ func (s *Server) listBlocked(r *http.Request) (*blockedList, error) {
 		return nil, err
 	}
 	if list.Keys = slices.DeleteFunc(list.Keys, blocked.Key.Skipped); len(list.Keys) > maxBlockedKeys {
-		list.Keys, list.More = list.Keys[:maxBlockedKeys], true
+		list.Keys, list.Cut = list.Keys[:maxBlockedKeys], true
 	}
 	found := s.findWaits(r.Context(), list.group)
-	shown := waits.Condense(waits.OfKey(found.Waits, r.URL.Query().Get("key")))
-	list.Waiting, list.More = shown[:min(len(shown), maxBlockedKeys)], list.More || found.Partial || len(shown) > maxBlockedKeys
+	key := r.URL.Query().Get("key")
+	shown := waits.Condense(waits.OfKey(found.Waits, key))
+	list.Waiting, list.Cut = shown[:min(len(shown), maxBlockedKeys)], list.Cut || len(shown) > maxBlockedKeys
+	if named := slices.ContainsFunc(shown, func(w waits.Wait) bool { return w.Key != "" }); key == "" || !named && len(list.Keys) == 0 {
+		list.UnlistedKeys, list.Unread = found.UnlistedKeys(), found.Partial
+		list.Stopped = key != "" && slices.ContainsFunc(found.Waits, waits.Wait.WholePartition)
+	}
+	list.More = list.Cut || list.Unread || list.Stopped || list.UnlistedKeys > 0
+	if found.HasGap(list.Group) {
+		found.Replays = []waits.Replays{s.findRepairs(r.Context(), list.group.ConsumerGroup, true)}
+		list.Gaps = found.Gaps()
+	}
 	return list, nil
 }
 

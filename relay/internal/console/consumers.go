@@ -153,6 +153,26 @@ func (s *Server) consumerGroup(ctx context.Context, name string) (*ops.GroupDead
 	if err != nil {
 		return nil, kafkaDown(err)
 	}
+	return s.newGroup(ctx, name, began)
+}
+
+// newGroup finds a group that is getting its history, and so has no offsets on the outbox's topics yet.
+func (s *Server) newGroup(ctx context.Context, name string, since time.Time) (*ops.GroupDeadLetters, error) {
+	known := s.Overview.Watcher().Groups
+	var listed []ops.ConsumerGroup
+	err := s.Config.Cluster.WithClient(ctx, func(client *kgo.Client) (err error) {
+		listed, err = known.List(ctx, client, since)
+		return err
+	})
+	if err != nil {
+		return nil, kafkaDown(err)
+	}
+	for _, g := range listed {
+		if g.Name == name && waits.IsNew(g) {
+			g.Topics = s.Overview.Topics(ctx, since).Known
+			return new(known.DeadLetters(g)), nil
+		}
+	}
 	return nil, problem(http.StatusNotFound, "deadletters.unknown_group", clipText(200, name))
 }
 

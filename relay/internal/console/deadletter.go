@@ -1,10 +1,13 @@
 package console
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/copytopic"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
@@ -23,6 +26,8 @@ type deadLetterDetail struct {
 	ops.Chain
 	*ops.Revealed
 	FailedAgain *ops.DeadLetter `json:"failed_again,omitempty"` // the event's newest record, if this one was replayed before it
+	Repair      *repairStatus   `json:"repair,omitempty"`       // unless it has failed again
+	Published   string          `json:"-"`                      // the original record's time
 }
 
 // RemedyKey returns the message that says what to do about the record, or "".
@@ -32,6 +37,9 @@ func (d *deadLetterDetail) RemedyKey() string {
 	}
 	if d.TooOld {
 		return "deadletters.remedy.horizon"
+	}
+	if d.Class == string(consumer.ClassBehind) && d.BlockedBy == nil {
+		return "deadletters.remedy.first"
 	}
 	return "deadletters.remedy." + d.Class
 }
@@ -57,25 +65,38 @@ func (s *Server) showDeadLetter(r *http.Request) (*deadLetterDetail, error) {
 	if err != nil {
 		return nil, err
 	}
-	chain, err := g.Chain(r.Context(), &l.Letter)
+	return s.describeDeadLetter(r.Context(), g, l)
+}
+
+func (s *Server) describeDeadLetter(ctx context.Context, g *ops.GroupDeadLetters, l *deadletters.Full) (*deadLetterDetail, error) {
+	chain, err := g.Chain(ctx, &l.Letter)
 	if err != nil {
 		return nil, deadLetterError(err)
 	}
-	detail := &deadLetterDetail{DeadLetter: ops.DeadLetterOf(&l.Letter), Chain: chain}
+	detail := &deadLetterDetail{DeadLetter: ops.DeadLetterOf(&l.Letter), Chain: chain, Repair: s.repairOf(ctx, g.ConsumerGroup, &l.Letter)}
+	for _, h := range l.Headers {
+		if h.Key == copytopic.HeaderTime {
+			detail.Published = string(h.Value)
+		}
+	}
 	if l.State == deadletters.Replayed && l.EventID != "" {
-		newest, err := g.Get(r.Context(), l.EventID)
+		newest, err := g.Get(ctx, l.EventID)
 		if err != nil {
 			return nil, deadLetterError(err)
 		}
 		if newest.Position != l.Position && newest.EventID == l.EventID {
-			detail.FailedAgain = new(ops.DeadLetterOf(&newest.Letter))
+			detail.FailedAgain, detail.Repair = new(ops.DeadLetterOf(&newest.Letter)), nil
 		}
 	}
 	return detail, nil
 }
 
 func (s *Server) revealDeadLetter(r *http.Request) (*deadLetterDetail, error) {
-	_, l, err := s.requestedDeadLetter(r)
+	g, l, err := s.requestedDeadLetter(r)
+	if err != nil {
+		return nil, err
+	}
+	detail, err := s.describeDeadLetter(r.Context(), g, l)
 	if err != nil {
 		return nil, err
 	}
@@ -83,8 +104,8 @@ func (s *Server) revealDeadLetter(r *http.Request) (*deadLetterDetail, error) {
 	if err != nil {
 		return nil, err
 	}
-	revealed, err := s.reveal(r, func(audit ops.Audit) (*ops.Revealed, error) {
+	detail.Revealed, err = s.reveal(r, func(audit ops.Audit) (*ops.Revealed, error) {
 		return ops.RevealDeadLetter(r.Context(), &s.Config.Config, b.Store, audit, l)
 	})
-	return &deadLetterDetail{DeadLetter: ops.DeadLetterOf(&l.Letter), Revealed: revealed}, err
+	return detail, err
 }

@@ -40,6 +40,8 @@ type eventTrace struct {
 	Discards     []ops.AuditEntry `json:"discards,omitempty"` // of a discarded event, newest first
 	KafkaError   *errorView       `json:"kafka_error,omitempty"`
 
+	GroupRepairs map[string]*repairStatus `json:"repairs,omitempty"` // of its closed dead letters, by group
+
 	Type          string         `json:"-"`
 	Contents      *ops.Revealed  `json:"-"` // It is set only under postrider dev.
 	Pending       bool           `json:"-"` // a longer wait for Kafka may show more
@@ -91,6 +93,7 @@ func (s *Server) traceEvent(r *http.Request) (*eventTrace, error) {
 		ctx, cancel := context.WithTimeout(r.Context(), wait)
 		defer cancel()
 		err := s.followEvent(ctx, &t.Trace, row, o)
+		t.GroupRepairs = s.groupRepairs(ctx, t.Groups)
 		if setup := event.AsSetup(err); row == nil && setup != nil && setup.Kind == event.SetupNotFound {
 			return nil, problem(http.StatusNotFound, "event.record.not_found", clipText(200, o.EventID), o.Topic)
 		}
@@ -109,7 +112,7 @@ func (s *Server) traceEvent(r *http.Request) (*eventTrace, error) {
 	}
 	t.LetterRepairs = s.letterRepairs(t.Groups)
 	t.Live = t.Live || slices.ContainsFunc(t.Groups, func(g verify.Group) bool {
-		return g.Wait != nil && g.Wait.Kind != waits.NoMembers || g.Wait == nil && g.Passed != nil && !*g.Passed
+		return t.GroupRepairs[g.Group].Pending() || g.Wait != nil && g.Wait.Kind != waits.NoMembers || g.Wait == nil && g.Passed != nil && !*g.Passed
 	})
 	return t, nil
 }

@@ -6,6 +6,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 )
@@ -25,6 +28,42 @@ func (s *Server) letterRepairs(groups []verify.Group) (links []letterRepair) {
 		}
 	}
 	return links
+}
+
+// groupRepairs says what the groups have made of an event's closed dead letters.
+func (s *Server) groupRepairs(ctx context.Context, groups []verify.Group) map[string]*repairStatus {
+	repairs := map[string]*repairStatus{}
+	for _, traced := range groups {
+		if l := traced.Letter; l != nil && l.State != deadletters.Open {
+			if status, err := s.tracedRepair(ctx, traced.Group, l); err != nil {
+				repairs[traced.Group] = &repairStatus{State: repairUnknown}
+			} else if status != nil {
+				repairs[traced.Group] = status
+			}
+		}
+	}
+	return repairs
+}
+
+func (s *Server) tracedRepair(ctx context.Context, group string, l *deadletters.Letter) (*repairStatus, error) {
+	var g ops.ConsumerGroup
+	known := s.Overview.Watcher().Groups
+	err := s.Config.Cluster.WithClient(ctx, func(client *kgo.Client) error {
+		g = known.Named(ctx, client, group)[0]
+		return g.Err
+	})
+	if err != nil {
+		return nil, err
+	}
+	g.Topics = []string{l.Topic}
+	status := s.repairOf(ctx, g, l)
+	if status != nil && status.State == repairRead && l.State == deadletters.Replayed { // It may have failed again since the trace.
+		page, err := known.DeadLetters(g).List(ctx, deadletters.Filter{IDs: []string{l.EventID}}, "", 1)
+		if err != nil || len(page.Letters) > 0 {
+			return &repairStatus{State: repairUnapplied}, err
+		}
+	}
+	return status, nil
 }
 
 // uselessReplays warns of the groups that have dead-lettered one of the sampled events. It gives up soon if Kafka is slow.

@@ -63,7 +63,7 @@ func TestReplayedDeadLetterLeadsToItsSuccessor(t *testing.T) {
 	f := newDeadLetterFixture(t)
 	f.park("a", 1, "permanent")
 	job := "/jobs/" + f.finish(f.plan("replay-letters?group=points")).ID
-	f.get(job).want(200, "Without an open dead letter: 1")
+	f.get(job).want(200, "Not applied yet: 1")
 	f.get("/deadletter?group=points&id=0:0").want(200).without("failed-again")
 
 	f.park("a", 1, "permanent")
@@ -91,4 +91,15 @@ func TestDiscardThatSkippedAnEventIsNotShownForIt(t *testing.T) {
 	require.Eventually(t, func() bool { return f.query("SELECT count(*) FROM outbox_audit WHERE outcome = 'completed'") == "2" }, time.Minute, time.Millisecond)
 	f.get("/event?id=a").want(200, "it&#39;s fixed").without("<dd>stale")
 	f.get("/event?id=b").want(200, "<dd>stale")
+}
+
+func TestAuditSearchFindsAKeyWhateverSelectedItsEvents(t *testing.T) {
+	f := newDeadLetterFixture(t)
+	f.produce("points.dead", "ORD-7", f.now, copyHeaders("e1", 0, "permanent", "failed")...)
+	f.insert("e2", columns{"status": "DEAD", "aggregate_id": "ORD-7"})
+	f.insert("e3", columns{"status": "DEAD", "aggregate_id": "ORD-8"})
+	for _, action := range []string{"discard-letters?group=points&id=0:0", "discard?id=e2", "discard?id=e3"} {
+		f.finish(f.plan(action))
+	}
+	f.get("/audit?q=ord-7").want(200, ">e1<", ">e2<", "Key ORD-7").without(">e3<")
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 const (
@@ -17,8 +16,6 @@ const (
 	maxFollowed = 1000
 	// followTimeout keeps an outage from holding up a job's page.
 	followTimeout = 3 * time.Second
-	// followFor is how long a page waits for a consumer, which does not report that it has applied a replay.
-	followFor = time.Minute
 )
 
 // jobDetail is a job with what has become of its events. Completing a retry or a replay only queues them.
@@ -26,6 +23,8 @@ type jobDetail struct {
 	job
 	Now      []stateCount `json:"now,omitempty"`
 	NowError *errorView   `json:"now_error,omitempty"`
+
+	NoMembers bool `json:"no_members,omitempty"` // Its events wait for a consumer that is not running.
 }
 
 type stateCount struct {
@@ -37,16 +36,18 @@ type stateCount struct {
 func (s *Server) showJob(r *http.Request) (*jobDetail, error) {
 	j, err := s.getJob(r)
 	d := &jobDetail{job: j}
-	if err != nil || len(j.EventIDs) == 0 || j.Done == 0 || (&plan{Action: j.Action}).Discards() {
+	ofGroup := j.Filter.Has("group")
+	if err != nil || j.FinishedAt.IsZero() || !ofGroup && (len(j.EventIDs) == 0 || j.Done == 0 || j.Action == "discard") {
 		return d, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), ops.TimeLimit(followTimeout))
 	defer cancel()
-	count := s.countRows
-	if j.Filter.Has("group") {
-		count = s.countLetters
+	if ofGroup {
+		err = s.countLetters(ctx, d)
+	} else {
+		d.Now, err = s.countRows(ctx, &j)
 	}
-	if d.Now, err = count(ctx, &j); err != nil {
+	if err != nil {
 		d.NowError = s.describeError(r, err)
 	}
 	d.Now = slices.DeleteFunc(d.Now, func(c stateCount) bool { return c.Count == 0 })
@@ -83,27 +84,6 @@ func (s *Server) countRows(ctx context.Context, j *job) ([]stateCount, error) {
 	}, nil
 }
 
-func (s *Server) countLetters(ctx context.Context, j *job) ([]stateCount, error) {
-	g, err := s.consumerGroup(ctx, j.Filter.Get("group"))
-	if err != nil {
-		return nil, err
-	}
-	page, err := g.List(ctx, deadletters.Filter{IDs: j.EventIDs}, "", ops.DefaultLimit)
-	if err != nil {
-		return nil, deadLetterError(err)
-	}
-	var open []string
-	for _, l := range page.Letters {
-		open = append(open, plainText(l.EventID))
-	}
-	distinct := func(ids []string) []string { return slices.Compact(slices.Sorted(slices.Values(ids))) }
-	open = distinct(open)
-	return []stateCount{
-		{"open", len(open), s.listIDs("/deadletters", url.Values{"group": {g.Name}}, open)},
-		{"closed", len(distinct(j.EventIDs)) - len(open), ""},
-	}, nil
-}
-
 // listIDs leads to a list of these events or, if they are too many for an address, of all in their state.
 func (s *Server) listIDs(path string, query url.Values, ids []string) string {
 	if len(ids) <= deadLetterSample {
@@ -121,7 +101,24 @@ func (d *jobDetail) Partial() bool { return len(d.EventIDs) == maxFollowed && d.
 
 // Live reports whether Now is likely to change.
 func (d *jobDetail) Live() bool {
-	return d.has("waiting") || d.has("closed") && time.Since(d.FinishedAt) < followFor
+	return d.has("waiting") || d.awaitsConsumer() || d.NowError != nil
+}
+
+func (d *jobDetail) awaitsConsumer() bool {
+	return d.has(repairUnapplied, repairUnconfirmed, "others_unapplied", "discard_unread")
+}
+
+// Verdict names the badge of a job that has a Tone.
+func (d *jobDetail) Verdict() string {
+	switch {
+	case d.Tone() == "bad":
+		return "bad"
+	case d.awaitsConsumer():
+		return "unapplied"
+	case d.has(repairUnknown, "not_replayed"):
+		return "unknown"
+	}
+	return "info"
 }
 
 // Tone is the CSS class of a completed job that cannot be shown as a success, or "".
@@ -130,7 +127,9 @@ func (d *jobDetail) Tone() string {
 	case d.State != jobCompleted:
 	case d.has("dead", "open"):
 		return "bad"
-	case d.has("waiting") || d.NowError != nil:
+	case d.awaitsConsumer():
+		return "warn"
+	case d.has("waiting", repairUnknown, "not_replayed") || d.NowError != nil:
 		return "info"
 	}
 	return ""

@@ -56,6 +56,8 @@ func (p overviewPage) Summary() string {
 	switch w := p.Waiting; {
 	case p.Health.Status != overview.Healthy:
 		return p.Health.Status
+	case p.Backfilling:
+		return "backfill"
 	case p.Stopped:
 		return "stopped"
 	case p.Behind && !p.WaitsFirst():
@@ -83,6 +85,8 @@ func (p overviewPage) Heading(code string) string {
 		return "table_unreadable"
 	case code == "consumers_waiting" && p.OnlyStopped:
 		return "consumers_stopped"
+	case code == "consumers_waiting" && p.OnlyGaps:
+		return "consumers_gap"
 	}
 	return code
 }

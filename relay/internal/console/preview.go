@@ -110,8 +110,10 @@ func (s *Server) submit(r *http.Request, form url.Values) (next string, err erro
 
 // showRefusal shows the form as it was filled in, on a new preview of its selection.
 func (s *Server) showRefusal(w http.ResponseWriter, r *http.Request, form url.Values, refusal error) {
+	ctx, cancel := context.WithTimeout(r.Context(), ops.TimeLimit(operationTimeout))
+	defer cancel()
 	action, query, _ := strings.Cut(form.Get("preview"), "?")
-	p, err := s.planQuery(r.Context(), action, query)
+	p, err := s.planQuery(ctx, action, query)
 	if err != nil {
 		s.fail(w, r, refusal)
 		return

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 // Remedies are written for a terminal, and other releases have stored theirs in last_error. The console therefore
@@ -16,6 +18,8 @@ import (
 const shellWord = `(?:'[^']*'|\\'|[.,]*[^\s'";.,()\\])+`
 
 var (
+	// quotedText is a key, a name or another user's text in a message.
+	quotedText = regexp.MustCompile(`"(?:[^"\\\n]|\\.)*"|“[^”]*”`)
 	suggestion = regexp.MustCompile(`(\b[Rr]un:? )?\bpostrider(?: --?[a-z-]+[ =]` + shellWord + `)* ` +
 		`(events (?:list|show|retry|discard|replay)|deadletters (?:list|show|replay|discard)|inbox (?:blocked|release))\b|\bretry with --to-topic [A-Z]+`)
 	nextWord    = regexp.MustCompile(`^ (` + shellWord + `)`)
@@ -116,6 +120,11 @@ func (s *Server) linkRemedy(canOperate bool, text string, events ...string) temp
 	text = s.complete(text, events...)
 	var b strings.Builder
 	for at := suggestion.FindStringSubmatchIndex(text); at != nil; at = suggestion.FindStringSubmatchIndex(text) {
+		if quoted := quotedText.FindStringIndex(text); quoted != nil && quoted[0] < at[0] {
+			b.WriteString(template.HTMLEscapeString(text[:quoted[1]]))
+			text = text[quoted[1]:]
+			continue
+		}
 		c, rest, lead := suggested{name: "events retry", toTopic: true}, text[at[1]:], "use "
 		if at[4] >= 0 {
 			c = suggested{name: text[at[4]:at[5]]}
@@ -142,12 +151,17 @@ func (s *Server) linkRemedy(canOperate bool, text string, events ...string) temp
 	return template.HTML(b.String() + template.HTMLEscapeString(text))
 }
 
-// withoutRemedy cuts off an error's remedy if it has a command, for tables that would show only a piece of it.
+// withoutRemedy cuts off a relay's remedy if it has a command, for tables that would show only a piece of it. Any other
+// text is a user's: a discard's reason, or the error of another program.
 func withoutRemedy(lastError string) string {
-	if at := suggestion.FindStringIndex(lastError); at != nil {
-		if start := strings.LastIndex(lastError[:at[0]], " ("); start >= 0 {
-			return lastError[:start]
-		}
+	if cause := ops.WithoutRemedy(lastError); suggestion.MatchString(lastError[len(cause):]) {
+		return cause
 	}
 	return lastError
+}
+
+// linkLastError is linkRemedy for the stored error of an event, in which only the relay's remedy gets links.
+func (s *Server) linkLastError(canOperate bool, lastError, eventID string) template.HTML {
+	cause := ops.WithoutRemedy(lastError)
+	return template.HTML(template.HTMLEscapeString(clipText(8000, cause))) + s.linkRemedy(canOperate, clipText(8000, lastError[len(cause):]), "id", eventID)
 }

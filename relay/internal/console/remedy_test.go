@@ -100,3 +100,19 @@ func TestTheAPIGivesRemediesAnEmbeddedRelaysSettings(t *testing.T) {
 	f.get("/api/v1/failures").want(200, `"remedy":"run postrider --set outbox.name=shop events retry EVENT_ID; or run postrider source drop"`)
 	f.get("/api/v1/event?id=e1").want(200, "run postrider --set outbox.name=shop events retry e1")
 }
+
+func TestAUsersTextStaysText(t *testing.T) {
+	f := newDeadLetterFixture(t)
+	const text = "no account (run postrider events replay other --yes)"
+	f.produce("points.dead", "k", f.now, copyHeaders("e1", 0, "permanent", text)...)
+	f.insert("foreign", columns{"status": "DEAD", "last_error": text})
+	f.insert("discarded", columns{"status": "DEAD", "last_error": "discarded: " + text})
+	for _, path := range []string{"/deadletter?group=points&id=e1", "/deadletters?group=points", "/actions/replay-letters?group=points",
+		"/event?id=foreign", "/event?id=discarded", "/events", "/actions/retry?id=foreign"} {
+		f.get(path).want(200, text).without("/actions/replay?")
+	}
+	for _, quoted := range []string{`key "` + text + `"`, "key “" + text + "”"} {
+		linked := string(f.server.linkRemedy(true, quoted+" is blocked; see postrider events list"))
+		require.Equal(t, quoted+` is blocked; see <a href="/events">Events</a>`, html.UnescapeString(linked))
+	}
+}

@@ -19,6 +19,7 @@ type view struct {
 	Query               url.Values
 	Posted              bool   // The page answers a form, so Self is not its address.
 	Self                string // where to return after changing a preference
+	Back                string // the filtered list that led to the page, or ""
 	Section             string // first path segment
 	Lang, Theme         string
 	Outbox, Version     string
@@ -62,11 +63,10 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, page
 		v.Outbox = s.Config.Outbox.Name
 	}
 	if v.Posted {
-		// A link cannot repeat a POST, so return to the page that held the form.
-		v.Self = s.url("/")
-		if from, err := url.Parse(r.Referer()); err == nil {
-			v.Self = s.returnURL(from.RequestURI())
-		}
+		v.Self = s.formAddress(r)
+	}
+	if v.Back = s.filteredList(r, v.Section); v.Back != "" {
+		v.Self = withBack(v.Self, v.Back)
 	}
 	if p, ok := data.(*preview); ok {
 		v.Self = p.Address

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/position"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
@@ -42,6 +43,14 @@ type AuditEntry = sqlstore.AuditEntry
 type AuditSelection struct {
 	Filters  map[string]string `json:"filters"`
 	EventIDs []string          `json:"event_ids"` // the first repairBatch, or of a discard as many as fit maxAuditBytes
+	// Keys are those of the first repairBatch events, so that a search by key finds the entry whatever its filter was.
+	Keys []string `json:"keys,omitempty"`
+}
+
+func (s *AuditSelection) addKey(key []byte) {
+	if text := inbox.KeyText(key); text != "" && len(s.Keys) < repairBatch && !slices.Contains(s.Keys, text) {
+		s.Keys = append(s.Keys, text)
+	}
 }
 
 func auditSelection(f event.Filter, first []event.EventRow) AuditSelection {
@@ -56,6 +65,9 @@ func auditSelection(f event.Filter, first []event.EventRow) AuditSelection {
 	}
 	for i := range first {
 		s.EventIDs = append(s.EventIDs, first[i].ID)
+		if key := first[i].Key; key != nil {
+			s.addKey([]byte(*key))
+		}
 	}
 	return s
 }

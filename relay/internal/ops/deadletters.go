@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -67,6 +68,18 @@ func DeadLetterOf(l *deadletters.Letter) DeadLetter {
 	}
 	return d
 }
+
+// DeadLetterCause returns the reason to show for a record. That of a follower is put in the past, since the event before
+// it may have been replayed or discarded.
+func DeadLetterCause(class, reason string) string {
+	if class == string(consumer.ClassBehind) {
+		return "it was set aside behind an earlier event of its key"
+	}
+	return reason
+}
+
+// Cause is DeadLetterCause.
+func (d DeadLetter) Cause() string { return DeadLetterCause(d.Class, *cmp.Or(d.Reason, new(""))) }
 
 // DeadLettersOf converts records to their JSON form.
 func DeadLettersOf(letters []deadletters.Letter) []DeadLetter {

@@ -17,6 +17,7 @@ func DeadLetterSelection(f deadletters.Filter, letters ...deadletters.Letter) Au
 	}}
 	maps.DeleteFunc(s.Filters, func(_, value string) bool { return value == "" })
 	for i := range min(len(letters), repairBatch) {
+		s.addKey(letters[i].Key)
 		if id := letters[i].EventID; id != "" {
 			s.EventIDs = append(s.EventIDs, id)
 		}

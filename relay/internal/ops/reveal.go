@@ -90,7 +90,7 @@ func (r *Revealed) truncate(s string, limit int) string {
 
 // RevealEvent returns a row's masked contents, once the access has been audited.
 func RevealEvent(ctx context.Context, cfg *config.Config, store store.Outbox, audit Audit, row *event.EventRow) (*Revealed, error) {
-	id, err := AuditReveal(ctx, store, audit, AuditSelection{Filters: map[string]string{}, EventIDs: []string{row.ID}})
+	id, err := AuditReveal(ctx, store, audit, auditSelection(event.Filter{}, []event.EventRow{*row}))
 	if err != nil {
 		return nil, err
 	}

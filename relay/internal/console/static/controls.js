@@ -3,8 +3,23 @@
 const find = (selector) => document.querySelector(selector);
 
 // The answer to a form takes the address of the form's page, so that Back and Reload do not submit it again.
+// An item's address gains the list that led to it.
 const { address } = find("main").dataset;
 if (address) addEventListener("load", () => history.replaceState(null, "", address));
+
+// Changing the language or theme loads the page again, so what the user has typed is carried over.
+const fields = [...document.querySelectorAll('main input[name]:not([type="hidden"], [type="password"], [type="checkbox"]), main select')];
+const typed = JSON.parse(sessionStorage.getItem("postrider_typed"));
+sessionStorage.removeItem("postrider_typed");
+if (typed?.path === new URL(address ?? "", location).pathname) {
+  for (const field of fields) field.value = typed.values[field.name] ?? field.value;
+}
+for (const link of document.querySelectorAll('header a[href*="/preferences?"]')) {
+  link.addEventListener("click", () => {
+    const values = Object.fromEntries(fields.map(({ name, value }) => [name, value]));
+    sessionStorage.setItem("postrider_typed", JSON.stringify({ path: location.pathname, values }));
+  });
+}
 
 async function copyCommand(button) {
   const code = button.parentElement.querySelector("code");

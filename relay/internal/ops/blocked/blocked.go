@@ -42,6 +42,8 @@ type Key struct {
 
 	Wait   *waits.Wait `json:"waiting_for,omitempty"`
 	Events []Event     `json:"-"` // in order
+
+	since time.Time
 }
 
 // Event is one that a consumer has set aside.
@@ -52,14 +54,27 @@ type Event struct {
 	Offset           int64
 	At               time.Time
 
-	discard bool // Its record is an unread discard.
-	skipped bool // Its record says that it failed under Skip. A lost event has no record to say so.
+	since   time.Time // It is before At if the event waited in its place first.
+	replay  bool      // Its record is in the replay topic.
+	discard bool      // Its record is an unread discard.
+	skipped bool      // Its record says that it failed under Skip. A lost event has no record to say so.
 }
 
 // Skipped reports whether all of the key's events failed under Skip. It is not blocked then, but a release still
 // replays its records.
 func (k Key) Skipped() bool {
 	return len(k.Events) > 0 && !slices.ContainsFunc(k.Events, func(e Event) bool { return !e.skipped })
+}
+
+// Repair returns "replay" or "discard" if the key waits for the consumer to read one, and otherwise "".
+func (k Key) Repair() string {
+	switch {
+	case len(k.Events) == 0 || !k.Events[0].replay:
+		return ""
+	case k.Events[0].discard:
+		return "discard"
+	}
+	return "replay"
 }
 
 // AwaitsHandler reports whether the key is blocked by an event that is still to be applied.
@@ -73,6 +88,7 @@ type Group struct {
 	DeadTopic string // List finds it if it is empty
 	Cluster   *cluster.Access
 	Table     *sqlstore.Admin // on the consumer's database; nil if that is out of reach
+	Backdated bool            // record.timestamp is set, so a record's time does not say when its wait began
 	Reason    string          // Release stores it beside each record
 
 	// Caveat is set by List if events that look lost may be in another dead-letter topic.
@@ -110,7 +126,7 @@ func (g *Group) List(ctx context.Context, key string) ([]Key, error) {
 		keys = append(keys, describe(at, events))
 	}
 	slices.SortFunc(keys, func(a, b Key) int {
-		return cmp.Or(a.Events[0].At.Compare(b.Events[0].At), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Topic, b.Topic))
+		return cmp.Or(a.since.Compare(b.since), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Topic, b.Topic))
 	})
 	return keys, nil
 }
@@ -151,11 +167,14 @@ func (g *Group) compare(a, b Event) int {
 func describe(at place, events []Event) Key {
 	events = slices.CompactFunc(events, func(a, b Event) bool { return a.ID == b.ID })
 	if first := events[0]; first.State == orphan {
-		events = slices.Insert(events, 0, Event{State: Lost, At: first.At})
+		events = slices.Insert(events, 0, Event{State: Lost, At: first.At, since: first.since})
 	}
-	first := events[0]
+	first, since := events[0], events[0].At
+	if !first.since.IsZero() && first.since.Before(since) {
+		since = first.since
+	}
 	k := Key{Key: at.key, Topic: at.topic, EventID: ops.NullString(first.ID), State: first.State, Waiting: len(events) - 1,
-		BlockedAt: ops.NullTime(first.At), Error: ops.NullString(first.Error), Events: events}
+		BlockedAt: ops.NullTime(since), Error: ops.NullString(first.Error), Events: events, since: since}
 	for _, e := range events {
 		if e.State == Lost {
 			k.Lost++

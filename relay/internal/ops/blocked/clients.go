@@ -14,18 +14,18 @@ import (
 // parkedTest reports whether a record of a retry or replay topic blocks its key. replayOf names its dead letter.
 type parkedTest func(r *kgo.Record, replayOf string) (bool, error)
 
+// closedLetters reads the replayed and discarded records once, if they are needed.
+type closedLetters func() ([]deadletters.Letter, error)
+
 // newParkedTest leaves out the records of other clients. A replay looks the same for every client, so its dead letter
 // decides, or, if that is gone, whether the group's offsets announce a Go consumer.
-func (g *Group) newParkedTest(ctx context.Context, key string, announced bool) parkedTest {
-	closed := sync.OnceValues(func() (map[string]bool, error) {
-		letters, _, err := g.letters(ctx, key, deadletters.Replayed, deadletters.Discarded)
+func (g *Group) newParkedTest(closed closedLetters, announced bool) parkedTest {
+	writers := sync.OnceValues(func() (map[string]bool, error) {
+		letters, err := closed()
 		fromGo := map[string]bool{}
 		for i := range letters {
 			l := &letters[i]
 			fromGo[fmt.Sprintf("%s-%d-%d", g.DeadTopic, l.Position.Partition, l.Position.Offset)] = !l.Facts.OtherClient
-		}
-		if missing(err) {
-			err = nil
 		}
 		return fromGo, err
 	})
@@ -36,7 +36,7 @@ func (g *Group) newParkedTest(ctx context.Context, key string, announced bool) p
 		if r.Topic != g.Name+".replay" {
 			return deadletters.FromGoConsumer(r), nil
 		}
-		letters, err := closed()
+		letters, err := writers()
 		fromGo, found := letters[replayOf]
 		return fromGo || !found && announced, err
 	}

@@ -106,9 +106,15 @@ func (d *doctor) addWait(w waits.Wait) {
 	id, evidence, fix := "inbox.waiting", fmt.Sprintf("group %q waits for %s", w.Group, w), "look for the event's id in the consumer's log, and fix the cause; it continues by itself"
 	switch w.Kind {
 	case waits.OffsetLost:
+		gap := waits.Gap{Group: w.Group}
+		// The quotes keep the flags of a consumer's configuration out of the command, which needs the outbox's.
+		backfill := gap.BackfillCommand()
+		if d.InboxOnly {
+			backfill = `"` + backfill + `"`
+		}
 		d.Add("inbox.offset-lost", fmt.Sprintf("group %q has not finished records that Kafka has deleted from topic %s, in partitions %v", w.Group, w.Topic, w.Partitions),
-			"to continue without them, run this against the consumer's database: postrider inbox resume --group "+shellquote.Word(w.Group)+
-				"\nevents that their outbox still has can be replayed from there; see docs/runbook.md#when-a-consumers-offset-is-lost")
+			"to deliver them from the outbox and its archives, run this with the outbox's configuration and the URL of the consumer's database: "+backfill+
+				"\nto continue without them, run this against the consumer's database: "+gap.ResumeCommand()+"\nsee "+gap.Guide())
 		return
 	case waits.Paused:
 		if id, fix = "inbox.paused", "have the service resume its consumer"; w.Idle() && !w.Gone {

@@ -59,6 +59,9 @@ func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) 
 			out.Partial = out.Partial || err != nil || group.Err != nil
 			out.addDeadLetters(group, counted)
 		}
+		if m.deadLetters.Swap(out.DeadLetters) > out.DeadLetters { // They may now wait as replays.
+			m.waiting.invalidate(true)
+		}
 		return nil
 	})
 	return out, err

@@ -93,6 +93,7 @@ func assess(v *Overview) Health {
 	check(max(log.BehindBytes, log.RetainedBytes) > maxLogBytes, Warning, "log_behind", "")
 	check(reachable && running && v.Log.failed(), Warning, "log_unknown", "")
 	check(v.waits().HasProblem(), Warning, consumersWaiting, "")
+	check(v.waits().UnappliedReplays() > 0, Warning, "replays_unapplied", "")
 	check(v.waits().DeletedWarning() != "", Warning, "consumers_records_deleted", v.waits().DeletedWarning())
 	check(v.DeadLetters() > 0, Warning, "dead_letters", "")
 	check(!v.Kafka.failed() && v.waits().Unchecked() != "", Warning, "consumers_unchecked", v.waits().Unchecked())

@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
@@ -49,6 +50,8 @@ type Overview struct {
 	// These are for the banner, which even a visitor without a role sees.
 	Stopped, Behind bool `json:"-"` // Events wait for a group without members, or for one with members.
 	OnlyStopped     bool `json:"-"` // Every wait that is a problem is that of a consumer which is not running.
+	OnlyGaps        bool `json:"-"` // Likewise for records that Kafka has deleted.
+	Backfilling     bool `json:"-"`
 	TableUnreadable bool `json:"-"` // The backlog is unknown although the database answers.
 
 	failure string // It says why the outbox has stopped, if that needs an operator.
@@ -67,6 +70,8 @@ type Monitor struct {
 	doctor    sampler[preflight.Report]
 	waiting   sampler[waits.List]
 	topics    *TopicFinder
+
+	unapplied, deadLetters atomic.Int64 // in the last samples of waiting and of consumers
 
 	storeTurn chan struct{} // the samplers use one of the relay's connections at a time
 
@@ -168,6 +173,8 @@ func (m *Monitor) read(details bool) Overview {
 		v.Stopped, v.Behind = v.Stopped || w.Kind == waits.NoMembers, v.Behind || w.Kind != waits.NoMembers && !w.Idle()
 	}
 	v.OnlyStopped = !slices.ContainsFunc(v.waits().Waits, func(w waits.Wait) bool { return w.Problem && !w.IsStopped() })
+	v.OnlyGaps = !slices.ContainsFunc(v.waits().Waits, func(w waits.Wait) bool { return w.Problem && w.Kind != waits.OffsetLost })
+	v.Backfilling = slices.ContainsFunc(v.waits().Replays, func(r waits.Replays) bool { return r.Backfill })
 	v.Health, v.TableUnreadable = assess(&v), ops.IsUnreadableTable(v.Backlog.cause)
 	return v
 }
@@ -206,6 +213,7 @@ func (m *Monitor) Totals() Overview {
 	r := v.Relay
 	return Overview{
 		Health: health, History: v.History, Stopped: v.Stopped, Behind: v.Behind, OnlyStopped: v.OnlyStopped, TableUnreadable: v.TableUnreadable,
+		OnlyGaps: v.OnlyGaps, Backfilling: v.Backfilling,
 		Relay: condition.Status{State: r.State, InFlightEvents: r.InFlightEvents, InFlightBytes: r.InFlightBytes,
 			LateRecords: r.LateRecords, BlockedKeys: r.BlockedKeys, UnmarkedEvents: r.UnmarkedEvents},
 		Backlog: redact(v.Backlog, whole), UnknownStatus: redact(v.UnknownStatus, whole), Kafka: redact(v.Kafka, whole),

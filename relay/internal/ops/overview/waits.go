@@ -31,14 +31,16 @@ func (m *Monitor) readWaits(ctx context.Context) (list waits.List, err error) {
 		if err != nil && len(groups) == 0 {
 			return err
 		}
+		groups = m.withNewGroups(ctx, client, groups, own.Known)
 		list, _ = m.o.Watcher.Find(ctx, client, groups, own)
 		list.Partial = list.Partial || err != nil
+		m.addReplays(ctx, client, &list, groups)
 		return nil
 	})
 	shown, total := map[string]int{}, 0
 	list.Waits = slices.DeleteFunc(waits.Condense(list.Waits), func(w waits.Wait) bool {
 		if shown[w.Group]++; shown[w.Group] > maxGroupWaits || total == maxLagRows {
-			list.Partial = true
+			list.Partial, list.Cut = true, true
 			return true
 		}
 		total++

@@ -137,6 +137,7 @@ func (s *survey) addEvents(at Wait, p offsetmeta.Partition, topics []string) (ad
 		w := at
 		w.Offset, w.Origin, w.EventID, w.EventType, w.Behind = e.Offset, e.Origin, unquote(e.ID), e.Type, e.Behind
 		w.Kind, w.SQLState, w.Since, w.Attempts, w.NextTry, w.overdue = e.Kind, e.SQLState, e.Since, e.Attempts, e.Next, e.Overdue
+		w.Class, w.Place = offsetmeta.CodeName(e.Class), offsetmeta.CodeName(e.Place)
 		w.MoreKeys, unlisted, added = unlisted, 0, true
 		if i := len(s.waits); w.watched != nil && !dated && !w.intended() { // The later events are younger.
 			dated, s.checks = true, append(s.checks, func(ctx context.Context) { s.date(ctx, &s.waits[i]) })
@@ -223,6 +224,9 @@ func (s *survey) addRecord(ctx context.Context, w *Wait) {
 		return
 	}
 	w.Offset, w.OriginOffset, w.Key, w.written = r.offset, r.originOffset, r.key, r.written
+	if !w.WholePartition() && s.cfg.Record.Timestamp == "" && r.written.Before(w.Since) { // A consumer starts counting again after a restart.
+		w.Since = r.written
+	}
 	w.Skipped = r.skipped && !w.WholePartition()
 	w.EventID, w.EventType = cmp.Or(w.EventID, r.id), cmp.Or(w.EventType, r.eventType)
 	if kept := s.retention(ctx, w.Topic); kept > 0 {

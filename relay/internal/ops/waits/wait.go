@@ -61,6 +61,8 @@ type Wait struct {
 	Since    time.Time `json:"since,omitzero"`
 	Attempts int       `json:"attempts,omitempty"`
 	SQLState string    `json:"sqlstate,omitempty"`
+	Class    string    `json:"error_class,omitempty"`
+	Place    string    `json:"error_place,omitempty"` // It is FILE:LINE.
 	NextTry  time.Time `json:"next_try,omitzero"`
 	Behind   int       `json:"behind,omitempty"`    // These later events of its key wait too.
 	MoreKeys int       `json:"more_keys,omitempty"` // These keys of the partition wait too, and are not listed.
@@ -89,6 +91,8 @@ type List struct {
 	Partial bool   `json:"partial"` // A limit was reached, or something could not be read.
 
 	Declared []*Declared `json:"declared,omitempty"`
+	Replays  []Replays   `json:"replays,omitempty"` // Find leaves it to the caller.
+	Cut      bool        `json:"-"`                 // The caller has left out waits that Find returned.
 }
 
 // WholePartition reports whether all later records of the partition wait too.
@@ -111,11 +115,22 @@ func (w Wait) Due() bool { return !w.NextTry.IsZero() && time.Until(w.NextTry) <
 // Known reports whether this release can explain the kind.
 func (w Wait) Known() bool { return Causes[w.Kind] != "" }
 
+// Source names the error's class and place, as far as they are known.
+func (w Wait) Source() string {
+	if w.Class != "" && w.Place != "" {
+		return w.Class + " at " + w.Place
+	}
+	return w.Class + w.Place
+}
+
 // Reason says why the group waits, and what comes next.
 func (w Wait) Reason() string {
 	text := cmp.Or(Causes[w.Kind], w.Kind)
 	if w.SQLState != "" {
 		text += " (SQLSTATE " + w.SQLState + ")"
+	}
+	if source := w.Source(); source != "" {
+		text += "; error: " + source
 	}
 	if w.Attempts > 0 {
 		text += fmt.Sprint("; attempts: ", w.Attempts)
@@ -186,6 +201,22 @@ func Condense(all []Wait) []Wait {
 		slices.Sort(k.Partitions)
 	}
 	return kept
+}
+
+// UnlistedKeys counts the waiting keys that their consumers have not named.
+func (l List) UnlistedKeys() (n int) {
+	for _, w := range l.Waits {
+		n += w.MoreKeys
+	}
+	return n
+}
+
+// UnappliedReplays counts the replayed events that are not known to be applied.
+func (l List) UnappliedReplays() (n int) {
+	for _, r := range l.Replays {
+		n += r.Unapplied + r.Unconfirmed
+	}
+	return n
 }
 
 // OfKey leaves out the waits that are known to be at another key. An empty key selects all.

@@ -24,11 +24,13 @@ type Watcher struct {
 	mu       sync.Mutex
 	assigned map[string]kadm.TopicsSet // It holds the last stable assignment of each declared group.
 	assumed  map[string][]string       // It holds the topics that have counted for a declared group because they fit a template.
+	replays  map[string]unreadReplays  // The key is a group.
 }
 
 // NewWatcher makes no request.
 func NewWatcher(cfg *store.Target) *Watcher {
-	return &Watcher{Groups: ops.NewGroups(cfg), cfg: cfg, assigned: map[string]kadm.TopicsSet{}, assumed: map[string][]string{}}
+	return &Watcher{Groups: ops.NewGroups(cfg), cfg: cfg, assigned: map[string]kadm.TopicsSet{}, assumed: map[string][]string{},
+		replays: map[string]unreadReplays{}}
 }
 
 // Find returns the waits of groups in their Topics, and the delay of the declared ones in the outbox's own topics.
