@@ -126,6 +126,13 @@ func (s *Server) planRelease(ctx context.Context, query url.Values) (*plan, erro
 		return nil, err
 	}
 	keys := slices.DeleteFunc(list.Keys, func(k blocked.Key) bool { return only == "" && !slices.Contains(wanted, k.Key) })
+	err = s.withGroup(ctx, list.Group, false, func(g *blocked.Group) error {
+		g.DeadTopic = list.deadTopic
+		return g.Locate(ctx, keys)
+	})
+	if err != nil {
+		return nil, deadLetterError(err)
+	}
 	p := &plan{Count: int64(len(keys)), Keys: &keyPlan{list.Group, list.deadTopic, keys, list.Inbox}, Args: []string{"inbox", "release", "--group", list.Group, "--key", cmp.Or(only, "KEY")}}
 	for _, k := range keys[:min(len(keys), deadLetterSample)] {
 		p.Sample = append(p.Sample, planItem{EventID: k.Events[0].ID, Key: &k.Key, Error: cmp.Or(k.Events[0].Error, k.State)})
@@ -137,6 +144,12 @@ func (s *Server) planRelease(ctx context.Context, query url.Values) (*plan, erro
 	}
 	if open > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("open records (%d) will be replayed; fix the cause first, or the key is blocked again", open))
+	}
+	if found := blocked.Count(keys, blocked.Recoverable); found > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("events without an open record that Kafka still has (%d) will be replayed", found))
+	}
+	if undone := blocked.Count(keys, blocked.Undone); undone > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("discards that the consumer's database lacks (%d) will be repeated", undone))
 	}
 	if lost > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("events whose records are gone (at least %d) will not be applied, unless you replay them from the outbox", lost))

@@ -115,7 +115,7 @@ func (d *jobDetail) Verdict() string {
 		return "bad"
 	case d.awaitsConsumer():
 		return "unapplied"
-	case d.has(repairUnknown, "not_replayed"):
+	case d.has(repairUnknown, "no_letter"):
 		return "unknown"
 	}
 	return "info"
@@ -129,7 +129,7 @@ func (d *jobDetail) Tone() string {
 		return "bad"
 	case d.awaitsConsumer():
 		return "warn"
-	case d.has("waiting", repairUnknown, "not_replayed") || d.NowError != nil:
+	case d.has("waiting", repairUnknown, "no_letter") || d.NowError != nil:
 		return "info"
 	}
 	return ""

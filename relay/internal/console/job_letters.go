@@ -10,7 +10,7 @@ import (
 )
 
 // letterStates are those of the events of a job on dead letters or keys, in the order of its page.
-var letterStates = []string{"open", repairUnapplied, repairUnconfirmed, "others_unapplied", "discard_unread", repairUnknown, "not_replayed", "closed", "discarded"}
+var letterStates = []string{"open", repairUnapplied, repairUnconfirmed, "others_unapplied", "discard_unread", repairUnknown, "no_letter", "closed", "discarded"}
 
 // countLetters says what the consumer has made of a job's events.
 func (s *Server) countLetters(ctx context.Context, d *jobDetail) error {
@@ -47,7 +47,7 @@ func (s *Server) countLetters(ctx context.Context, d *jobDetail) error {
 		case unread[id] != "":
 			state = unread[id]
 		case !known:
-			state = "not_replayed"
+			state = "no_letter"
 		case found.Partial:
 			state = repairUnknown
 		}

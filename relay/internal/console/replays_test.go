@@ -153,3 +153,15 @@ func TestBackfill_OfANewGroupShowsTheEventAtWhichItFails(t *testing.T) {
 	require.Equal(t, "warning consumers_waiting", f.firstVerdict())
 	f.get("/blocked?group=ledger").want(200, "KeyError at points.py:42").without(`id="blocked"`)
 }
+
+func TestReleasePreview_GivesUpOnlyWhatKafkaNoLongerHas(t *testing.T) {
+	f := newDeadLetterFixture(t)
+	_, err := schema.Apply(t.Context(), f.db, outbox.SQLite, schema.Inbox)
+	f.must(err)
+	f.produce("orders", "a", f.now, "event_id", "a1")
+	f.exec("INSERT INTO inbox_parked (consumer_group, event_id, topic, record_key, kafka_partition, kafka_offset) VALUES ('points', 'a1', 'orders', 'a', 0, 0)")
+	const preview = "/actions/release-keys?group=points&key=a"
+	f.get(preview).want(200, "Kafka still has (1)").without("will not be applied")
+	f.expire("orders", 1)
+	f.get(preview).want(200, "will not be applied").without("Kafka still has")
+}

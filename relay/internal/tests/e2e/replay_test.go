@@ -64,7 +64,7 @@ func TestReplayIsExplicitMarkedAndAudited(t *testing.T) {
 		require.Len(t, entries, 3)
 		e := entries[1]
 		require.Equal(t, []any{"replay", "on-call", "it's-lost", int64(3), "completed"}, []any{e.Action, e.Actor, e.Reason, e.Events, e.Outcome})
-		require.JSONEq(t, `{"filters": {}, "event_ids": ["e1", "e2", "e3"]}`, string(e.Selection))
+		require.JSONEq(t, `{"filters": {}, "event_ids": ["e1", "e2", "e3"], "keys": ["k0"]}`, string(e.Selection))
 		require.Regexp(t, `Z +\S+@\S+ +discard +outbox_events +1 +completed +e4 +test`, r.ok("events", "audit"))
 	})
 }
