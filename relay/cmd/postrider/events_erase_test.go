@@ -115,6 +115,16 @@ func TestErase_LeavesNoKeyInTheAuditTable(t *testing.T) {
 	require.Regexp(t, `(?s)erase +\S+ +2 +completed .*rows=2 +planned for \(erased\)\n.*key=Ann .*Ann asked`, entries)
 }
 
+func TestErase_TakesTheKeyOutOfAnEntryThatSelectedByID(t *testing.T) {
+	a := newErasure(t)
+	a.run(exitDone, "events", "replay", "a-2", "b-1", "--reason", "lost", "--yes")
+	a.run(exitDone, "run", "--until-drained")
+	require.Equal(t, 1, a.erase(exitDone).AuditEntries)
+	entries := a.run(exitDone, "events", "audit", "-o", "json")
+	require.NotContains(t, entries, `"ann"`)
+	require.Contains(t, entries, `"Ann"`)
+}
+
 func TestErase_RewritesTheArchivesThatItIsGiven(t *testing.T) {
 	a := newErasure(t)
 	dir := a.archive()

@@ -47,8 +47,9 @@ type AuditSelection struct {
 	Keys []string `json:"keys,omitempty"`
 }
 
+// addKey leaves out a long or binary key, which could be stored only as a hash that neither a search nor an erasure finds.
 func (s *AuditSelection) addKey(key []byte) {
-	if text := inbox.KeyText(key); text != "" && len(s.Keys) < repairBatch && !slices.Contains(s.Keys, text) {
+	if text := inbox.KeyText(key); text != "" && text == string(key) && len(s.Keys) < repairBatch && !slices.Contains(s.Keys, text) {
 		s.Keys = append(s.Keys, text)
 	}
 }

@@ -3,6 +3,7 @@ package erase
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -14,7 +15,7 @@ import (
 // placeholder replaces the key in the audit table.
 const placeholder = "(erased)"
 
-// amendAudit takes the key out of the entries that have selected events by it, and returns their number.
+// amendAudit takes the key out of the entries that have selected its events, and returns their number.
 func (e *eraser) amendAudit(ctx context.Context, dryRun bool) (amended int, err error) {
 	const page = 20 // An entry can have megabytes of event ids.
 	log := e.outbox.Queue().SQL().AuditLog(e.Audit.Table)
@@ -30,13 +31,22 @@ func (e *eraser) amendAudit(ctx context.Context, dryRun bool) (amended int, err 
 		}
 		for _, entry := range entries {
 			var s ops.AuditSelection
-			if after = entry.ID; entry.Table != e.Audit.Table || json.Unmarshal(entry.Selection, &s) != nil || s.Filters["key"] != key {
+			if after = entry.ID; entry.Table != e.Audit.Table || json.Unmarshal(entry.Selection, &s) != nil {
+				continue
+			}
+			listed := slices.Index(s.Keys, key)
+			if listed < 0 && s.Filters["key"] != key {
 				continue
 			}
 			if of := s.Filters["aggregate_type"]; of != "" && e.AggregateType != "" && of != e.AggregateType {
 				continue
 			}
-			s.Filters["key"], entry.Reason = placeholder, withoutKey(entry.Reason, key)
+			if entry.Reason = withoutKey(entry.Reason, key); listed >= 0 {
+				s.Keys[listed] = placeholder
+			}
+			if s.Filters["key"] == key {
+				s.Filters["key"] = placeholder
+			}
 			if entry.Selection, err = json.Marshal(s); err == nil && !dryRun {
 				err = log.Amend(ctx, &entry)
 			}
