@@ -123,7 +123,7 @@ func (l rowLocks) Lock(ctx context.Context, tx outbox.Tx) (err error) {
 	for i := 0; i < len(l.jobs) && err == nil; i++ {
 		ctx, cancel := context.WithTimeout(ctx, txn.LockTimeout)
 		j := l.jobs[i]
-		if j.wasParked || j.copy != nil {
+		if j.wasParked && !l.holds() || j.copy != nil {
 			err = l.insertParked(ctx, tx, j)
 		}
 		if err == nil {

@@ -125,6 +125,9 @@ func (a *applier) insertParked(ctx context.Context, tx outbox.Tx, j *job) error 
 
 // unpark ends an event's parking, in the transaction that applies or discards it.
 func (t *attempt) unpark(ctx context.Context, j *job) error {
+	if t.holds() { // It parks nothing, and may have no such table.
+		return nil
+	}
 	purpose := "remove parked events from " + t.ParkedTable
 	if e := &j.event; j.release {
 		return t.exec(ctx, purpose, t.parked.release, t.Group, e.Topic, inbox.KeyText(e.Key), e.Partition, e.Offset)

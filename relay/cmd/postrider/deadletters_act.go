@@ -94,9 +94,9 @@ func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
 func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *deadletters.Topic) error {
 	selection := ops.DeadLetterSelection(a.act.Filter)
 	// More than the named letters may be meant: without any, and with the earlier ones of their keys.
+	look := a.act
+	look.DryRun = true
 	if !a.act.DryRun && !a.yes && (len(a.act.Filter.IDs) == 0 || a.act.WithEarlier) {
-		look := a.act
-		look.DryRun = true
 		found, err := topic.Run(ctx, look)
 		if err != nil {
 			return err
@@ -108,6 +108,9 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *d
 			}
 		}
 		a.act, selection = a.act.Confirmed(found), ops.DeadLetterSelection(a.act.Filter, found.Letters...)
+	} else if !a.act.DryRun && len(a.act.Filter.IDs) > 0 { // The audit entry gets their keys. The real run reports any error.
+		found, _ := topic.Run(ctx, look)
+		selection = ops.DeadLetterSelection(a.act.Filter, found.Letters...)
 	}
 	var res deadletters.Result
 	run := func() (_ int64, err error) {

@@ -23,6 +23,8 @@ type blockedFlags struct {
 	letterFlags
 	key   string
 	waits bool // also list the events that wait in their place
+
+	unlisted int // the keys that wait, but that their consumers do not name
 }
 
 func (f *blockedFlags) register(cmd *cobra.Command, keyUsage string) {
@@ -48,7 +50,7 @@ func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*store.T
 	if err := cfg.Cluster.Reach(ctx); err != nil {
 		return because(ctx, err)
 	}
-	g := &blocked.Group{Name: f.group, DeadTopic: f.topic, Cluster: cfg.Cluster, Table: ops.PoolTable(&cfg.Config, db)}
+	g := &blocked.Group{Name: f.group, DeadTopic: f.topic, Cluster: cfg.Cluster, Table: ops.PoolTable(&cfg.Config, db), Backdated: cfg.Record.Timestamp != ""}
 	keys, err := g.List(ctx, f.key)
 	if noTable := errors.Is(err, blocked.ErrNoTable); f.waits && (err == nil || noTable) {
 		c.explainSkipped(keys)
@@ -63,6 +65,7 @@ func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*store.T
 			c.talk("warning: inbox_parked is missing or unreadable in this database, so dead letters are not listed")
 			err = nil
 		}
+		f.unlisted = (waits.List{Waits: found}).UnlistedKeys()
 	}
 	if err == nil {
 		if g.Caveat != "" && blocked.Count(keys, blocked.Lost) > 0 {
@@ -88,7 +91,9 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 			return c.withBlocked(cmd.Context(), &f, func(_ *store.Target, _ *blocked.Group, keys []blocked.Key) error {
 				err := c.print(keys, func(t *table) { c.drawBlocked(t, keys) })
 				c.explainWaits(keys)
-				if len(keys) == 0 {
+				if len(keys) == 0 && f.unlisted > 0 {
+					c.talk("cannot tell whether this key waits: %s of the group wait without being listed; see the consumer's log", number(f.unlisted, "key"))
+				} else if len(keys) == 0 {
 					c.talk("no blocked keys of group %s in this database", printable(f.group))
 					c.advise("%s", blocked.OtherClients)
 				} else if len(keys[0].Events) > 0 {

@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/internal/offsetmeta"
 )
 
 func (g *pointsGroup) column(query string) (values []string) {
@@ -241,6 +243,27 @@ func TestInboxDrop_KeepsADeadLetterTopicThatIsShared(t *testing.T) {
 	h.run(exitDone, "deadletters", "discard", "--group", "points", "d1", "--yes")
 	h.run(exitDone, "inbox", "drop", "--yes")
 	require.Len(t, h.records("points.dead"), 3)
+}
+
+func TestDeadLetters_AnAuditEntryByIDHasTheKey(t *testing.T) {
+	g := newPointsGroup(t)
+	g.copyTo("points.dead", "points", "k1")
+	g.run(exitDone, "deadletters", "discard", "--group", "points", "k1", "--yes")
+	require.Contains(t, g.column("SELECT selection FROM outbox_audit")[0], `"keys":["k"]`)
+}
+
+func TestInboxBlocked_DoesNotCallAnUnlistedKeyFree(t *testing.T) {
+	g := newHistory(t)
+	g.produce("a1")
+	require.Contains(t, g.run(exitDone, "inbox", "blocked", "--key", "k"), "no blocked keys")
+	now := time.Now()
+	report := offsetmeta.Report{At: now, Partitions: []offsetmeta.Partition{{Keys: 30, Events: []offsetmeta.Event{
+		{Since: now.Add(-time.Minute), Failure: offsetmeta.Failure{Kind: "retriable"}}}}}}
+	var offsets kadm.Offsets
+	offsets.Add(kadm.Offset{Topic: "refunds", LeaderEpoch: -1, Metadata: report.Encode()})
+	require.NoError(t, g.admin.CommitAllOffsets(t.Context(), "points", offsets))
+	g.join()
+	require.Contains(t, g.run(exitDone, "inbox", "blocked", "--key", "k"), "cannot tell whether this key waits: 29 keys")
 }
 
 func TestInboxPrune_FindsItsTopicsByThePositions(t *testing.T) {

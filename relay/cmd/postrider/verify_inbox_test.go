@@ -209,7 +209,7 @@ func TestVerifyInbox_AGapIsUnreadUntilThePositionPassesIt(t *testing.T) {
 			a.expireBefore("e-3")
 			r := a.verify(exitFindings)
 			require.Equal(t, verify.InboxTotals{Applied: 1, Unread: 3}, r.Totals)
-			require.Contains(t, r.Unread[1].Detail, "inbox backfill")
+			require.Contains(t, r.Unread[1].Detail, "closing-a-gap")
 			require.NotContains(t, r.Unread[2].Detail, "inbox backfill")
 
 			a.applied("e-1")

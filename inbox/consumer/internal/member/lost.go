@@ -1,6 +1,7 @@
 package member
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
@@ -71,12 +72,28 @@ func (m *Member) outOfRange(at TopicPartition, offset int64, b bounds, lost ...T
 // reportGap says why a partition waits until its row has been raised to the log's start.
 func (p *Partition) reportGap(offset int64, b bounds) {
 	m := p.m
+	m.sawGap.Store(true)
 	err := fmt.Errorf("read as group %s: %w\n"+
 		"to get their events from the outbox, run with the relay's configuration: postrider inbox backfill --inbox %[3]s=URL\n"+
 		"to continue without them, run: postrider inbox resume --group %[3]s\n"+
 		"see docs/operate/recipes.md#closing-a-gap", m.Group, describeLoss(p.At, offset, b), shellquote.Word(m.Group))
 	if m.Health.Report(problemGap(p.At), health.Outage(err)) {
 		p.log.Error("unread records are gone; the partition waits", "error", err)
+	}
+}
+
+// findBackfill makes a member that waits at a gap read the replay topic as soon as that exists. One that holds failed events
+// reads it only from then on, because it may have no ACL for it.
+func (m *Member) findBackfill(ctx context.Context) {
+	if !m.sawGap.Swap(false) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	name, client := m.Group+".replay", m.client.Load()
+	if topics, _ := m.describeTopics(ctx, []string{name}); len(topics) > 0 && topics[0].ErrorCode == 0 {
+		client.AddConsumeTopics(name)
+		client.ForceMetadataRefresh()
 	}
 }
 

@@ -60,7 +60,7 @@ type Applier interface {
 type Config struct {
 	Group, InstanceID            string
 	Topics, RetryTopics          []string
-	DeadLetterTopic, ReplayTopic string // Both are empty if failed events are held.
+	DeadLetterTopic, ReplayTopic string // Both are empty if failed events are held; but see findBackfill.
 	CreateTopics                 TopicLayout
 	Kafka                        []kgo.Opt
 
@@ -114,6 +114,7 @@ type Member struct {
 	running        sync.WaitGroup
 	round          atomic.Pointer[round]
 	joined         atomic.Bool
+	sawGap         atomic.Bool  // A partition has waited at a gap since the last check.
 	hasSource      atomic.Bool  // The last check has found at least one of the user's topics.
 	partitions     atomic.Int64 // The length of parts, which a partition reads without mu.
 	buffered       atomic.Int64 // The bytes of all partitions.

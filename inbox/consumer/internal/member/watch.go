@@ -65,6 +65,7 @@ func (w *kafkaWatch) check(ctx context.Context) bool {
 	}
 	w.missing = missing
 	w.findRecreated(topics)
+	w.findBackfill(ctx)
 	w.checkPartitions(ctx)
 	return missing == 0
 }

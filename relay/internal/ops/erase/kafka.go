@@ -97,24 +97,24 @@ func (e *eraser) deadLetters(ctx context.Context, client *kgo.Client, topics []s
 	if err != nil {
 		e.Warn("some dead-letter topics may not have been searched: " + err.Error())
 	}
-	flags := map[string]string{} // by topic, how commands name it
+	trims := map[string]string{} // by topic, the command that deletes its closed records
 	for _, g := range groups {
-		flags[g.DeadLetterTopic()] = "--group " + shellquote.Word(g.Name)
+		trims[g.DeadLetterTopic()] = "postrider deadletters trim --group " + shellquote.Word(g.Name) + " --older-than 0s"
 	}
 	if name := e.cfg.Relay.Retry.DeadLetterTopic; name != "" {
-		flags[name] = "--topic " + shellquote.Word(name)
+		trims[name] = "postrider deadletters trim --topic " + shellquote.Word(name) + " --older-than 0s"
 	}
-	for _, name := range slices.Sorted(maps.Keys(flags)) {
+	for _, name := range slices.Sorted(maps.Keys(trims)) {
 		open, newest, err := e.searchLetters(ctx, name, topics)
 		switch {
 		case err != nil && !ops.NoTopic(err):
-			all = append(all, Copies{Topic: name, Detail: "unknown: it cannot be read; see postrider deadletters list " + flags[name]})
+			all = append(all, Copies{Topic: name, Detail: "unknown: it cannot be read; see postrider deadletters list --topic " + shellquote.Word(name)})
 		case !newest.IsZero():
 			c := forgetting(ctx, client, name, newest)
 			if open > 0 {
 				c.Detail += fmt.Sprintf("; it has open dead letters of the key (%d), so discard those first", open)
 			}
-			c.Detail += "; postrider deadletters trim " + flags[name] + " --older-than AGE deletes closed dead letters"
+			c.Detail += "; to delete all closed dead letters, run: " + trims[name]
 			all = append(all, c)
 		}
 	}

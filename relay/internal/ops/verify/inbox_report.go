@@ -137,7 +137,7 @@ func (t *tally) explain(d *delivery) {
 	case d.Letter == deadletters.Open:
 		t.list(&t.Dead, &totals.Dead, d, "has an open dead letter")
 	case d.State == inboxtable.Parked:
-		t.list(&t.Waiting, &totals.Waiting, d, "is parked; postrider inbox blocked says why")
+		t.list(&t.Waiting, &totals.Waiting, d, "is parked; the group's blocked keys say why")
 	case d.Letter == deadletters.Discarded && (d.State == inboxtable.Applied || unread == ""):
 		t.list(&t.Discarded, &totals.Discarded, d, "an operator has discarded or skipped it")
 	case d.First > 0 && d.First < t.horizon.UnixMilli() && (unread == "" || d.Queued):
@@ -157,7 +157,7 @@ func (t *tally) explain(d *delivery) {
 
 // whyUnread returns "" if the group's position is past the event's last record.
 func (t *tally) whyUnread(d *delivery) string {
-	const behind, gap = "the group has not read that far", "Kafka has deleted it before the group read it; see postrider inbox backfill --help"
+	const behind, gap = "the group has not read that far", "Kafka has deleted it before the group read it; see docs/operate/recipes.md#closing-a-gap"
 	saved, topic := t.saved[d.At.Topic], t.topics[d.At.Topic]
 	switch {
 	case d.Queued:

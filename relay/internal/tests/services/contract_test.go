@@ -87,6 +87,7 @@ var contract = []struct {
 	{name: "GapStopsUntilItIsAccepted", run: gap, short: true},
 	{name: "NewGroupIsBackfilledUnderLiveTraffic", run: backfillOfANewGroup, short: true},
 	{name: "RestoreBringsBackTheGapAndItsRemedy", run: backfillAcrossARestore},
+	{name: "BackfillWaitsForAHeldEvent", run: backfillUnderHold},
 	{name: "DroppedGroupIsRebuilt", run: rebuild},
 	{name: "ForgottenEventsRunAgainButNoDiscardOrSkip", run: forgetAndSkip, short: true},
 	{name: "RenamedGroupRepeatsNothing", run: renamedGroup},

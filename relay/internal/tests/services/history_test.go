@@ -111,6 +111,26 @@ func backfillAcrossARestore(w *world) {
 	w.settle(dead...)
 }
 
+func backfillUnderHold(w *world) {
+	w.setUp()
+	replica := w.start(next, hold)
+	w.load(8)
+	w.settle()
+	replica.end(syscall.SIGTERM)
+	held := w.write(w.failing("permanent", w.event("ItemUpdated", keyOn(0)))...)[0]
+	w.expect(held)
+	w.load(8)
+	w.expire()
+	w.load(8)
+	w.launch(next, hold).awaitLog("postrider inbox backfill")
+	command := w.backfill(w)
+	command.awaitLog("waiting for the group")
+	w.throughout(severalRounds, func() { require.False(w.t, command.Exited()) })
+	w.heal()
+	command.awaitExit(0)
+	w.settle()
+}
+
 func rebuild(w *world) {
 	w.setUp()
 	replica := w.start(next)
