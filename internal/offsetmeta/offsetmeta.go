@@ -38,6 +38,9 @@ type Report struct {
 	Assigned int64  `json:"assigned,omitempty"` // When the member got the partition, in Unix milliseconds.
 	TopicID  string `json:"topic_id,omitempty"` // It is in hex, and stands beside Position.
 
+	// RenamedTo is set by postrider inbox rename. It outlasts a restore of the group's database.
+	RenamedTo string `json:"renamed_to,omitempty"`
+
 	At              time.Time   `json:"at,omitzero"`
 	DeadLetterTopic string      `json:"dead_letter_topic,omitempty"`
 	Partitions      []Partition `json:"partitions,omitempty"`

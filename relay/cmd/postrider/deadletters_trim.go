@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,8 +31,8 @@ func lettersTrimCommand(c *cli) *cobra.Command {
 		Long: "Delete the records that were replayed or discarded longer ago than --older-than. Kafka deletes only from a\n" +
 			"partition's start, so each partition is trimmed up to its first record that must stay, such as an open one.\n" +
 			"What the group has read of <group>.replay is deleted too, whatever its age.\n" +
-			"A deleted discard counts as applied from then on, and cannot be repeated after a restore. So choose an age\n" +
-			"beyond that of the oldest backup that you would restore.\n" +
+			"A deleted discard counts as applied from then on, unless database.url is the consumer's database, which then records\n" +
+			"it. It cannot be repeated after a restore, so choose an age beyond that of the oldest backup that you would restore.\n" +
 			"With --topic and no --group, the closed records of all groups and of the relay are deleted.",
 		Example: "  postrider deadletters trim --group points --older-than 30d --dry-run",
 		Args:    args(cobra.NoArgs),
@@ -70,13 +72,22 @@ func (r *lettersTrim) run(ctx context.Context, c *cli, cfg *store.Target, topic 
 			offsets = append(offsets, fmt.Sprintf("%s:%d:%d", cut.Topic, cut.Partition, cut.Before))
 		}
 	}
-	if discarded > 0 {
-		c.talk("warning: %s will count as applied, and cannot be discarded again after a restore", number(discarded, "discarded event"))
+	keeps := discarded > 0 && r.keepDiscards(ctx, c, cfg, false) == nil
+	if keeps {
+		c.talk("warning: %s cannot be discarded again after a restore to before this trim", number(discarded, "discarded event"))
+	} else if discarded > 0 {
+		c.talk("warning: %s will count as applied, so that a restore or a rewind with --forget applies them; "+
+			"to record them in the consumer's database, set database.url to it", number(discarded, "discarded event"))
 	}
 	what := number(closed, "closed dead letter") + " and " + number(replays, "replay")
 	if !r.dryRun && len(offsets) > 0 {
 		if !r.yes {
 			if err := c.confirm(ctx, "delete "+what); err != nil {
+				return err
+			}
+		}
+		if keeps {
+			if err := r.keepDiscards(ctx, c, cfg, true); err != nil {
 				return err
 			}
 		}
@@ -108,6 +119,25 @@ func (r *lettersTrim) run(ctx context.Context, c *cli, cfg *store.Target, topic 
 		c.talk("to trim a topic that groups share, pass it as --topic, without --group")
 	}
 	return err
+}
+
+// keepDiscards fails unless the configured database is the group's.
+func (r *lettersTrim) keepDiscards(ctx context.Context, c *cli, cfg *store.Target, record bool) error {
+	if cfg.DatabaseURL() == "" {
+		return errors.ErrUnsupported
+	}
+	return c.withGroup(ctx, &groupFlags{group: r.group}, func(ctx context.Context, g *openGroup) error {
+		if exists, err := g.inbox().Exists(ctx); !exists {
+			return cmp.Or(err, g.notInDatabase())
+		} else if !record {
+			return nil
+		}
+		skips, err := g.skips(ctx)
+		if err != nil {
+			return err
+		}
+		return g.inbox().RecordSkips(ctx, skips)
+	})
 }
 
 var trimStops = map[string]string{

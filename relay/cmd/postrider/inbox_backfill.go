@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/backfill"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
+	"github.com/postrider/postrider/relay/internal/ops/roster"
 
 	"github.com/postrider/postrider/relay/internal/source/store"
 )
@@ -86,24 +87,31 @@ func (b *inboxBackfill) loadOutboxes(ctx context.Context, c *cli) (*config.Confi
 	if err != nil {
 		return nil, err
 	}
-	if !b.allOutboxes || len(loaded.Outboxes()) == 0 {
-		if loaded, err = onlyOutbox(loaded); err != nil {
-			return nil, err
+	var outboxes []roster.Outbox
+	if list := c.outbox.shared.Load(); len(list.Outboxes()) > 0 {
+		var problems []error
+		if outboxes, problems = c.listOutboxes(ctx, list, false); len(problems) > 0 { // The history could lack an outbox.
+			return nil, errors.Join(problems...)
 		}
-		b.job.Outboxes = []*store.Target{c.target(&loaded.Config)}
-		return &loaded.Config, nil
 	}
-	outboxes, problems := c.listOutboxes(ctx, loaded, false)
-	if len(problems) > 0 || len(outboxes) == 0 { // The history would lack an outbox.
-		return nil, cmp.Or(errors.Join(problems...), c.unknownOutbox(nil))
+	if b.allOutboxes && len(outboxes) > 0 {
+		loaded = outboxes[0].Loaded
+	} else if loaded, err = onlyOutbox(loaded); err != nil {
+		return nil, err
 	}
+	b.job.Outboxes = []*store.Target{c.target(&loaded.Config)}
 	for _, o := range outboxes {
-		if servers := "bootstrap.servers"; o.Kafka[servers] != outboxes[0].Kafka[servers] {
-			return nil, &usageError{thing: "--all-outboxes", reason: "the outboxes publish to different clusters", next: "select one with --outbox NAME"}
+		switch servers := "bootstrap.servers"; {
+		case o.Outbox.Name == loaded.Outbox.Name:
+		case o.Kafka[servers].Reveal() == loaded.Kafka[servers].Reveal() && b.allOutboxes:
+			b.job.Outboxes = append(b.job.Outboxes, c.target(&o.Config))
+		case o.Kafka[servers].Reveal() == loaded.Kafka[servers].Reveal():
+			b.job.Others = append(b.job.Others, c.target(&o.Config))
+		case b.allOutboxes:
+			return nil, &usageError{thing: "--all-outboxes", reason: "the outboxes publish to different clusters", next: "use a configuration with those of the group's cluster"}
 		}
-		b.job.Outboxes = append(b.job.Outboxes, c.target(&o.Config))
 	}
-	return &outboxes[0].Config, nil
+	return &loaded.Config, nil
 }
 
 func (b *inboxBackfill) run(ctx context.Context, g *openGroup) error {

@@ -287,6 +287,34 @@ func TestInboxBackfill_LeavesAnotherOutboxsGapOpen(t *testing.T) {
 	require.EqualValues(t, 1, h.position())
 }
 
+func TestInboxBackfill_ReadsOutboxesThatShareATopicTogether(t *testing.T) {
+	h := newHistory(t)
+	list := filepath.Join(t.TempDir(), "list.yaml")
+	require.NoError(t, os.WriteFile(list, []byte("outboxes: [{outbox: {name: shop}}, {outbox: {name: bulk, table: bulk_events}}]"), 0o600))
+	h.run(exitDone, "schema", "apply", "-c", list)
+	h.publish("a1", "b1", "a2")
+	h.expire()
+	h.backfill(exitDone, "-c", list, "--outbox", "shop", "--dry-run")
+
+	execute(t, h.db, `INSERT INTO bulk_events SELECT * FROM outbox_events WHERE event_id = 'b1';
+		UPDATE bulk_events SET topic = 'refunds'; DELETE FROM outbox_events WHERE event_id = 'b1'`)
+	require.Contains(t, h.backfill(exitConflict, "-c", list, "--outbox", "shop"), "outbox bulk publishes there too")
+	h.consume(always)
+	h.backfill(exitDone, "-c", list, "--all-outboxes")
+	require.Equal(t, []string{"a1@0", "b1@1", "a2@2"}, h.got())
+}
+
+func TestEventsErase_DoesNotTakeAnAggregateIDForItsKey(t *testing.T) {
+	h := newHistory(t)
+	h.publish("a1", "b1")
+	execute(t, h.db, "UPDATE outbox_events SET message_key = 'Refund-' || aggregate_id")
+	require.Contains(t, h.run(exitNotFound, "events", "erase", "--key", "a", "--reason", "asked", "--yes"), `"Refund-a"`)
+	for range 2 {
+		h.run(exitDone, "events", "erase", "--key", "Refund-a", "--reason", "asked", "--yes")
+	}
+	require.Equal(t, []string{"b1"}, h.column("SELECT event_id FROM outbox_events"))
+}
+
 func TestInboxBackfill_ANewPartitionNeedsAStoppedGroup(t *testing.T) {
 	h := newHistory(t)
 	h.publish("a1")

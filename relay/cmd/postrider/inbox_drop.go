@@ -16,7 +16,7 @@ import (
 )
 
 func inboxDropCommand(c *cli) *cobra.Command {
-	var f groupFlags
+	f := groupFlags{anyName: true}
 	cmd := &cobra.Command{
 		Use:   "drop",
 		Short: "Delete all that Kafka and the inbox know of a stopped group",
@@ -35,6 +35,7 @@ func inboxDropCommand(c *cli) *cobra.Command {
 
 func (g *openGroup) drop(ctx context.Context) error {
 	exists, err := g.inbox().Exists(ctx)
+	exists = exists || g.RenamedTo() != ""
 	topics, topicsErr := copies.Find(ctx, g.client, g.group)
 	switch err = cmp.Or(err, topicsErr); {
 	case err != nil:

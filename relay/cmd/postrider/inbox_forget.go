@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/forget"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 )
@@ -32,9 +33,13 @@ func planForgetting(ctx context.Context, g *openGroup, spans []positions.Span, s
 		f.rows += n
 	}
 	for _, name := range types {
-		if f.types[name] == 0 {
-			g.c.talk("warning: no event of the type %s from then on has an inbox row", printable(name))
+		if !f.job.Seen[name] {
+			return nil, &event.SetupError{Kind: event.SetupNotFound, Thing: "--type", Reason: "no record from then on has the type " + name, Fix: "correct --type or --to"}
 		}
+	}
+	if n := f.job.Earlier; n > 0 {
+		g.c.talk("warning: %s applied in that period will not run again, because their records are older, or in other topics; "+
+			"after a backlog or a replay of dead letters, pass an earlier --to", number(int(n), "event"))
 	}
 	if f.rows > 0 {
 		g.c.talk("if a handler writes follow-up events, the next service drops a corrected one whose first version the outbox has pruned")

@@ -23,6 +23,7 @@ import (
 type groupFlags struct {
 	group       string
 	dryRun, yes bool
+	anyName     bool // The command also takes a name that the group no longer has.
 }
 
 func (f *groupFlags) register(cmd *cobra.Command) {
@@ -72,6 +73,10 @@ func (c *cli) onGroup(ctx context.Context, g *openGroup, cfg *config.Config, do 
 	defer g.client.Close()
 	if g.Group, err = g.read(ctx, g.group); err != nil {
 		return err
+	} else if !g.anyName {
+		if err := g.RequireCurrentName(ctx); err != nil {
+			return err
+		}
 	}
 	return do(ctx, g)
 }

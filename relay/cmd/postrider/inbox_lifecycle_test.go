@@ -70,8 +70,9 @@ func TestInboxForget_DeletesOnlyTheRowsOfThePeriod(t *testing.T) {
 	forget := []string{"inbox", "rewind", "--to", since, "--forget"}
 
 	require.Contains(t, h.run(exitDone, append(forget, "--dry-run")...), "2 events of the type Refunded")
-	require.Contains(t, h.run(exitDone, append(forget, "--type", "Refund", "--yes")...), "no event of the type Refund")
+	require.Contains(t, h.run(exitNotFound, append(forget, "--type", "Refund", "--yes")...), "has the type Refund")
 	require.Len(t, h.inboxIDs(), 5)
+	h.run(exitDone, "inbox", "rewind", "--to", since, "--yes")
 	h.run(exitDone, append(forget, "--yes")...) // The position is already back.
 	require.Equal(t, []string{"a1", "d1", "s1"}, h.inboxIDs())
 	require.EqualValues(t, 1, h.position())
@@ -114,6 +115,27 @@ func TestInboxForget_RefusesWhatCouldNotRunAgainInOrder(t *testing.T) {
 			require.Contains(t, h.inboxIDs(), "b1")
 		})
 	}
+}
+
+func TestInboxForget_SaysThatOlderRecordsWereAppliedInThePeriod(t *testing.T) {
+	h := newHistory(t)
+	h.apply("a1", "a2")
+	since := instant()
+	h.apply("b1")
+	require.NotContains(t, h.run(exitDone, "inbox", "rewind", "--to", since, "--forget", "--dry-run"), "warning")
+	execute(t, h.db, "REPLACE INTO inbox_events (consumer_group, event_id) VALUES ('points', 'a2')")
+	require.Contains(t, h.run(exitDone, "inbox", "rewind", "--to", since, "--forget", "--dry-run"), "1 event applied in that period will not run again")
+}
+
+func TestInboxForget_KeepsADiscardThatWasTrimmed(t *testing.T) {
+	h := newHistory(t)
+	h.apply("a1", "d1")
+	h.copyTo("points.dead", "points", "d1")
+	h.run(exitDone, "deadletters", "discard", "--group", "points", "d1", "--yes")
+	require.NotContains(t, h.run(exitDone, "deadletters", "trim", "--group", "points", "--older-than", "0s", "--yes"), "count as applied")
+	require.Empty(t, h.records("points.dead"))
+	h.run(exitDone, "inbox", "rewind", "--to", "oldest", "--forget", "--yes")
+	require.Equal(t, []string{"d1"}, h.inboxIDs())
 }
 
 func TestInboxForget_OldestNamesAnExpiredStart(t *testing.T) {
@@ -198,6 +220,32 @@ func TestInboxRename_MovesAllRowsAndCopiesTheOffsets(t *testing.T) {
 	code, out, errOut := postrider(t, "inbox", "rewind", "--group", "prod.points", "--to", "oldest", "--forget", "--yes", "--database-url", h.url, "--bootstrap-servers", h.brokers[0])
 	require.Equal(t, exitDone, code, out+errOut)
 	require.Equal(t, []string{"d1"}, h.column("SELECT event_id FROM inbox_events"), "the discard is still known")
+}
+
+func TestInboxRename_NeitherNameGetsItsEventsAgain(t *testing.T) {
+	h := newHistory(t)
+	h.apply("a1")
+	execute(t, h.db, "INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES ('points', 'position *', 'since', 1)")
+	rename, rewind := []string{"inbox", "rename", "--to", "prod.points", "--yes"}, []string{"inbox", "rewind", "--to", "oldest", "--topics", "refunds", "--yes"}
+	rewindNew := func() (int, string, string) {
+		return postrider(t, append(rewind, "--group", "prod.points", "--database-url", h.url, "--bootstrap-servers", h.brokers[0])...)
+	}
+	h.run(exitDone, rename...)
+	require.Contains(t, h.run(exitConflict, rewind...), "was renamed to prod.points")
+	require.Contains(t, h.backfill(exitConflict), "was renamed to prod.points")
+
+	execute(t, h.db, "UPDATE inbox_events SET consumer_group = 'points'; UPDATE inbox_watermarks SET consumer_group = 'points'")
+	h.park("p1") // A backup from before the rename is restored.
+	code, _, errOut := rewindNew()
+	require.Equal(t, exitConflict, code)
+	require.Contains(t, errOut, "inbox rename --group points --to prod.points")
+	h.run(exitDone, rename...)
+	code, _, errOut = rewindNew()
+	require.Equal(t, exitDone, code, errOut)
+
+	h.run(exitDone, "inbox", "drop", "--yes")
+	require.Empty(t, h.offsetsOf("points"))
+	require.Equal(t, []string{"prod.points"}, h.column("SELECT consumer_group FROM inbox_events UNION SELECT consumer_group FROM inbox_parked"))
 }
 
 func TestInboxDrop_LeavesNothingOfTheGroupAndAllOfOthers(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +20,7 @@ import (
 var groupName = regexp.MustCompile(`^[\w.-]{1,242}$`)
 
 func inboxRenameCommand(c *cli) *cobra.Command {
-	var f groupFlags
+	f := groupFlags{anyName: true}
 	var to string
 	cmd := &cobra.Command{
 		Use:   "rename",
@@ -51,11 +52,11 @@ func (g *openGroup) rename(ctx context.Context, to string) error {
 	taken, takenErr := inboxtable.Group{Name: to, Table: g.table}.Exists(ctx)
 	if err := cmp.Or(err, takenErr); err != nil {
 		return err
-	} else if !hasRows && (!taken || !g.HasOffsets()) {
+	} else if !hasRows && (!taken || !g.HasOffsets() || !slices.Contains([]string{"", to}, g.RenamedTo())) {
 		return g.notInDatabase()
 	}
 	var rows int64
-	if hasRows || !next.HasOffsets() { // Otherwise an earlier run has done it all.
+	if hasRows || !next.HasOffsets() || g.RenamedTo() == "" { // Otherwise an earlier run has done it all.
 		if rows, err = g.moveTo(ctx, next, to, hasRows, taken); err != nil {
 			return err
 		}
@@ -73,12 +74,12 @@ func (g *openGroup) moveTo(ctx context.Context, next *positions.Group, to string
 	if err := g.requireStopped(ctx); err != nil {
 		return 0, err
 	}
-	if hasRows {
-		if err := g.requireUnused(ctx, next, to, taken); err != nil {
-			return 0, err
-		}
-	}
 	rows, parked, err := g.inbox().Count(ctx)
+	if restored := g.RenamedTo() == to && !taken; restored { // Its parked events can be released under the new name.
+		parked = 0
+	} else if hasRows && err == nil {
+		err = g.requireUnused(ctx, next, to, taken)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -99,7 +100,7 @@ func (g *openGroup) moveTo(ctx context.Context, next *positions.Group, to string
 			return err
 		}
 		g.changed = rows
-		return g.CopyOffsets(ctx, next, own)
+		return g.HandOver(ctx, next, own)
 	})
 }
 

@@ -96,7 +96,7 @@ func (g *openGroup) skipEvent(ctx context.Context, id string) error {
 		if skipped && g.dryRun {
 			t.row("would skip event " + id)
 		} else {
-			t.row("skipped event " + id + "; its key goes on at the consumer's next try")
+			t.row("skipped event " + id + "; if the consumer waits for that id, its key goes on at the next try")
 		}
 	})
 }

@@ -58,6 +58,9 @@ func (p *Plan) cover(ctx context.Context, h *history, horizon time.Time) error {
 		if !w.HasGap() || !w.known {
 			continue
 		}
+		if name := h.unread[w.Topic]; name != "" {
+			p.lacks(w, "outbox %s publishes there too, and is not read", name)
+		}
 		p.reach(w, &covered[i], w.LogStart, h.markers)
 		if n := covered[i].tooOld; n > 0 {
 			p.lacks(w, "the inbox was pruned, so it cannot tell whether %d of the events were applied", n)

@@ -5,9 +5,12 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"strconv"
+	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/extsort"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
 	"github.com/postrider/postrider/relay/internal/source/store"
@@ -38,11 +41,12 @@ type history struct {
 	markers   int64    // how many offsets in a row may be transactions' markers
 	unusable  []string // why rows in gaps have no record
 	published map[string]bool
+	unread    map[string]string // by topic, an outbox that publishes there and is not read
 }
 
 func newHistory(j *Job, windows []*window) *history {
 	h := &history{job: j, windows: windows, index: map[place]int{}, topics: map[string]bool{}, highest: map[place]int64{}, published: map[string]bool{},
-		inGaps: entries(byOffset), byKey: extsort.Sorter[keyed]{Compare: keyOrder, Limit: extsort.RunEntries, Bytes: func(k *keyed) int { return 2 * len(k.Entry.Record) }}}
+		unread: map[string]string{}, inGaps: entries(byOffset), byKey: extsort.Sorter[keyed]{Compare: keyOrder, Limit: extsort.RunEntries, Bytes: func(k *keyed) int { return 2 * len(k.Entry.Record) }}}
 	for i, w := range windows {
 		h.index[place{w.Topic, w.Partition}], h.topics[w.Topic] = i, true
 	}
@@ -63,8 +67,9 @@ func (h *history) read(ctx context.Context) error {
 	if err := h.sample.take(ctx, h.job.Client, h.windows); err != nil {
 		return err
 	}
-	for _, cfg := range h.job.Outboxes {
-		if err := h.readOutbox(ctx, cfg, files); err != nil && len(h.job.Outboxes) > 1 {
+	all := slices.Concat(h.job.Outboxes, h.job.Others)
+	for _, cfg := range all {
+		if err := h.readOutbox(ctx, cfg, files); err != nil && len(all) > 1 {
 			return fmt.Errorf("outbox %s: %w", cfg.Outbox.Name, err)
 		} else if err != nil {
 			return err
@@ -91,7 +96,10 @@ func (h *history) readOutbox(ctx context.Context, cfg *store.Target, files *arch
 		return err
 	}
 	rows := table.SQL()
-	if c := rows.Columns; c.KafkaPartition == "" || c.KafkaOffset == "" || cfg.LogOnly() || store.History.RuledOut(&cfg.Config) != nil {
+	hasReceipts := rows.Columns.KafkaPartition != "" && rows.Columns.KafkaOffset != "" && !cfg.LogOnly() && store.History.RuledOut(&cfg.Config) == nil
+	if slices.Contains(h.job.Others, cfg) || !hasReceipts && len(h.job.Outboxes) > 1 {
+		return h.noteUnread(ctx, cfg, outbox)
+	} else if !hasReceipts {
 		return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + rows.Name, Reason: "keeps no receipts, so nothing tells which of its events are in a gap",
 			Fix: "a backfill needs rows that are marked as sent, with outbox.columns.kafka_partition and kafka_offset\n" +
 				"without those, see docs/runbook.md#when-a-consumers-offset-is-lost"}
@@ -105,6 +113,17 @@ func (h *history) readOutbox(ctx context.Context, cfg *store.Target, files *arch
 		return err
 	}
 	return h.readRows(ctx, &source{b, rows, len(own) > 0, false}, outbox, own)
+}
+
+// noteUnread takes an outbox whose events the history will lack. A few of them would pass for markers.
+func (h *history) noteUnread(ctx context.Context, cfg *store.Target, outbox store.Outbox) error {
+	recent, err := ops.RecentTopics(ctx, &cfg.Config, ops.BrowseRows(&cfg.Config, outbox), time.Second)
+	for _, topic := range slices.Concat(recent.Known, ops.ConfiguredTopics(&cfg.Config).Routed) {
+		if h.topics[topic] {
+			h.unread[topic] = cfg.Outbox.Name
+		}
+	}
+	return err
 }
 
 // readRows reads the table first, or a row that is pruned meanwhile would be in neither.

@@ -27,6 +27,7 @@ type Job struct {
 	Client  *kgo.Client
 
 	Outboxes        []*store.Target
+	Others          []*store.Target // These are not read, so the history is incomplete if they publish to its topics.
 	Archives        []string
 	AllowIncomplete bool
 	DryRun          bool

@@ -99,6 +99,12 @@ func Run(ctx context.Context, cfg *store.Target, outbox store.Outbox, o Options)
 		return &Result{}, &event.SetupError{Kind: event.SetupConflict, Thing: "--key", Fix: "choose one with --aggregate-type",
 			Reason: fmt.Sprintf("has events of several aggregate types: %q", slices.Sorted(maps.Keys(e.types)))}
 	}
+	if len(e.types) == 0 {
+		if key := e.table.KeyOfAggregate(ctx, o.Key); key != "" && key != o.Key && o.AggregateType == "" {
+			return &Result{}, &event.SetupError{Kind: event.SetupNotFound, Thing: "--key", Reason: fmt.Sprintf("is no event's key, but the aggregate id of events with the key %q", key),
+				Fix: "pass that key\nif you mean another aggregate, name it with --aggregate-type"}
+		}
+	}
 	if warning := e.table.HiddenCascades(ctx); warning != "" && res.Rows > 0 {
 		o.Warn(warning)
 	}

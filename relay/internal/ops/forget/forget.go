@@ -33,6 +33,10 @@ type Job struct {
 	Keep     inboxtable.Skips
 	Progress func(records int64)
 
+	// Count sets these.
+	Earlier int64           // events that were applied in the period, but whose records precede it
+	Seen    map[string]bool // the types of the period's records
+
 	recent int64 // the rows from Since on whose records have been read
 }
 
@@ -58,6 +62,7 @@ func (j *Job) Count(ctx context.Context) (map[string]int64, error) {
 		return nil, err
 	}
 	counts := map[string]int64{}
+	j.Seen = map[string]bool{}
 	err = j.walk(ctx, horizon, func(found []candidate) error {
 		for _, c := range found {
 			if counts[c.Type]++; parked[c.key] {
@@ -116,7 +121,7 @@ func (j *Job) walk(ctx context.Context, horizon time.Time, visit func([]candidat
 			}
 			c := candidate{inboxtable.Identify(r), [2]string{span.Topic, inbox.KeyText(r.Key)},
 				slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == event.ReplayHeader })}
-			if !horizon.IsZero() && r.Timestamp.Before(horizon.Add(clockSkew)) {
+			if j.Seen[c.Type] = true; !horizon.IsZero() && r.Timestamp.Before(horizon.Add(clockSkew)) {
 				return beforeHorizon(horizon)
 			} else if batch = append(batch, c); len(batch) < batchRecords {
 				return nil

@@ -35,9 +35,8 @@ func (j *Job) requireWholePeriod(ctx context.Context) error {
 			doubtful = &span
 		}
 	}
-	if doubtful == nil {
-		return nil
-	} else if rows, err := j.Inbox.CountSince(ctx, j.Since); err != nil || reached && rows <= j.recent {
+	rows, err := j.Inbox.CountSince(ctx, j.Since)
+	if j.Earlier = max(rows-j.recent, 0); err != nil || doubtful == nil || reached && j.Earlier == 0 {
 		return err
 	}
 	return &event.SetupError{Kind: event.SetupConflict, Thing: "--to",

@@ -106,7 +106,7 @@ func (g Group) Forget(ctx context.Context, ids []string) error {
 
 // Rename needs a transaction. discards are those of the old name's dead letters, which the new name will not see.
 func (g Group) Rename(ctx context.Context, to string, discards Skips) error {
-	if err := g.recordSkips(ctx, discards); err != nil {
+	if err := g.RecordSkips(ctx, discards); err != nil {
 		return err
 	}
 	for _, table := range tables {

@@ -44,10 +44,11 @@ func (g Group) Skip(ctx context.Context, id string) (skipped bool, err error) {
 	}
 	skips := Skips{}
 	skips.Add(id)
-	return true, g.recordSkips(ctx, skips)
+	return true, g.RecordSkips(ctx, skips)
 }
 
-func (g Group) recordSkips(ctx context.Context, skips Skips) error {
+// RecordSkips keeps events from counting as applied. It writes no inbox rows.
+func (g Group) RecordSkips(ctx context.Context, skips Skips) error {
 	insert := "INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES (" + g.Table.Param(1) + ", '" + skipStream + "', " + g.Table.Param(2) + ", 0) "
 	if g.Table.Engine == string(outbox.MySQL) {
 		insert += "ON DUPLICATE KEY UPDATE version = version"

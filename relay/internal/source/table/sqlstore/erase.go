@@ -46,6 +46,20 @@ func (a *Admin) EachOfKey(ctx context.Context, key string, searched func(rows in
 	return nil
 }
 
+// KeyOfAggregate returns a message key of the rows that have this aggregate id, or "". It is only a hint, so it ignores errors.
+func (a *Admin) KeyOfAggregate(ctx context.Context, id string) string {
+	if a.Columns.MessageKey == "" || a.Columns.AggregateID == "" || !a.isPlain() {
+		return ""
+	}
+	var args []any
+	rows, _ := a.Query(ctx, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[3]s = %[4]s AND %[1]s IS NOT NULL LIMIT 1",
+		a.Text(a.Columns.MessageKey), a.Table, a.Text(a.Columns.AggregateID), a.binder(&args)(id)), args...)
+	if len(rows) == 0 {
+		return ""
+	}
+	return rows[0][0].String
+}
+
 // Reusable returns the id of the row that must stay, because a new event would get its id, which the relays have passed. It is
 // empty for most tables.
 func (a *Admin) Reusable(ctx context.Context) (event.RowID, error) {
