@@ -25,7 +25,7 @@ require (
 	github.com/mattn/go-runewidth v0.0.34
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.2.1
-	github.com/postrider/postrider v0.0.0-20270109151757-2c42d6b57f37
+	github.com/postrider/postrider v0.0.0-20270109152708-8ae2d419a8db
 	github.com/postrider/postrider/payload v0.0.0-20270109151808-9f57db3ef934
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
