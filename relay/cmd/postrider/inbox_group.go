@@ -127,9 +127,14 @@ func (g *openGroup) skips(ctx context.Context) (inboxtable.Skips, error) {
 	return skips, err
 }
 
+// deadLetters returns the group's topic, which the caller closes.
+func (g *openGroup) deadLetters(ctx context.Context) (*deadletters.Topic, error) {
+	return deadletters.New(g.target.Cluster, ops.FindDeadLetterTopic(ctx, g.target.Cluster, g.group))
+}
+
 // openLetters counts the group's open dead letters, or those of some events.
 func (g *openGroup) openLetters(ctx context.Context, ids ...string) (int, error) {
-	topic, err := deadletters.New(g.target.Cluster, ops.FindDeadLetterTopic(ctx, g.target.Cluster, g.group))
+	topic, err := g.deadLetters(ctx)
 	if err != nil {
 		return 0, err
 	}

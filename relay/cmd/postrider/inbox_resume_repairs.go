@@ -12,7 +12,7 @@ import (
 
 // discards returns those that the group's dead-letter topic still has.
 func (g *openGroup) discards(ctx context.Context) ([]deadletters.Discard, error) {
-	topic, err := deadletters.New(g.target.Cluster, ops.FindDeadLetterTopic(ctx, g.target.Cluster, g.group))
+	topic, err := g.deadLetters(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (g *openGroup) repeatKeylessReplays(ctx context.Context) ([]string, error) 
 	} else if err != nil {
 		return nil, err
 	}
-	topic, err := deadletters.New(g.target.Cluster, ops.FindDeadLetterTopic(ctx, g.target.Cluster, g.group))
+	topic, err := g.deadLetters(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -65,7 +65,7 @@ func (p *Plan) cover(ctx context.Context, h *history, horizon time.Time) error {
 		if n := covered[i].tooOld; n > 0 {
 			p.lacks(w, "the inbox was pruned, so it cannot tell whether %d of the events were applied", n)
 		}
-		if offset, found := h.sample.stranger(place{w.Topic, w.Partition}); found {
+		if offset, found := h.sample.firstUnknown(place{w.Topic, w.Partition}); found {
 			p.lacks(w, "no row has the event at offset %d, so the gap may have had others like it", offset)
 		}
 	}

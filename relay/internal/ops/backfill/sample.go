@@ -78,8 +78,8 @@ func (s *sample) match(at place, offset int64, id string) error {
 	return nil
 }
 
-// stranger returns the first offset whose event the history lacks.
-func (s *sample) stranger(at place) (offset int64, found bool) {
+// firstUnknown returns the first offset whose event the history lacks.
+func (s *sample) firstUnknown(at place) (offset int64, found bool) {
 	for candidate, id := range s.records[at] {
 		if !s.ids[id] && (!found || candidate < offset) {
 			offset, found = candidate, true
