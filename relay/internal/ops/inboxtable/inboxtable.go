@@ -13,6 +13,7 @@ import (
 
 	_ "github.com/postrider/postrider/inbox/consumer" // It sets consumerlink.Identify.
 	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -93,7 +94,12 @@ func (g Group) among(ids []string) (where string, args []any) {
 	for i, id := range ids {
 		params[i], args = g.Table.Param(i+2), append(args, id)
 	}
-	return " WHERE consumer_group = " + g.Table.Param(1) + " AND event_id IN (" + strings.Join(params, ", ") + ")", args
+	group := g.Table.Param(1)
+	if g.Table.Engine == string(outbox.Postgres) {
+		// The subquery hides the name from the planner, which takes a group that its statistics lack for empty, and scans it.
+		group = "(SELECT " + group + "::text)"
+	}
+	return " WHERE consumer_group = " + group + " AND event_id IN (" + strings.Join(params, ", ") + ")", args
 }
 
 // Horizon returns the time before which the group's rows may be pruned, or zero.
