@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/internal/wrapper"
+	"github.com/postrider/postrider/outbox"
 )
 
 // unwrap replaces a structured CloudEvent with its data, and sets content-type, ce_id and ce_source to match. It leaves another
@@ -75,7 +76,12 @@ func (a *applier) findBareIDs(ctx context.Context, b batch) error {
 		return nil
 	}
 	table, _ := a.Dialect.QuoteTable(a.Inbox.Table)
-	query := "SELECT event_id FROM " + table + numbered(a.Dialect, " WHERE event_id IN (?"+strings.Repeat(", ?", len(args)-1)+") AND consumer_group = ?")
+	group := "?"
+	if a.Dialect == outbox.Postgres {
+		// The subquery hides the name from the planner, which would scan a group that its statistics lack.
+		group = "(SELECT ?::text)"
+	}
+	query := "SELECT event_id FROM " + table + numbered(a.Dialect, " WHERE event_id IN (?"+strings.Repeat(", ?", len(args)-1)+") AND consumer_group = "+group)
 	stored, err := a.readOwn(ctx, query, append(args, a.Group)...)
 	if err != nil {
 		return fmt.Errorf("look up events in inbox_events: %w", err)

@@ -96,7 +96,7 @@ func (g Group) among(ids []string) (where string, args []any) {
 	}
 	group := g.Table.Param(1)
 	if g.Table.Engine == string(outbox.Postgres) {
-		// The subquery hides the name from the planner, which takes a group that its statistics lack for empty, and scans it.
+		// The subquery hides the name from the planner, which would scan a group that its statistics lack.
 		group = "(SELECT " + group + "::text)"
 	}
 	return " WHERE consumer_group = " + group + " AND event_id IN (" + strings.Join(params, ", ") + ")", args

@@ -2,11 +2,13 @@ package services
 
 import (
 	"fmt"
+	"testing"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 func foreignCloudEvents(w *world) {
@@ -41,4 +43,37 @@ func foreignCloudEvents(w *world) {
 	w.settle(" permanent", " permanent")
 	require.Zero(w.t, w.count("inbox_parked"))
 	require.Equal(w.t, 1, w.count("inbox_events WHERE event_id = 'urn:b 2'"))
+}
+
+func TestCloudEvents_AGroupThatTheStatisticsLackIsNotScanned(t *testing.T) {
+	tier.Wide(t)
+	t.Parallel()
+	const analyzed, own, sent = 50000, 5000, 60
+	for _, language := range []string{"go", "python", "async", "spring"} {
+		t.Run(language, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t, language, "postgres")
+			w.batched = true
+			w.setUp()
+			fill := "INSERT INTO inbox_events (consumer_group, event_id) SELECT '%s', generate_series(1, %d)"
+			w.exec("ALTER TABLE inbox_events SET (autovacuum_enabled = false)")
+			w.exec(fmt.Sprintf(fill, "other", analyzed))
+			w.exec("ANALYZE inbox_events")
+			w.exec(fmt.Sprintf(fill, w.name, own))
+			client := kafkatest.Client(t, w.brokers)
+			for n, e := range w.spread("OrderCreated", sent) {
+				require.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: w.name, Key: []byte(e.key), Value: []byte(e.payload),
+					Headers: []kgo.RecordHeader{{Key: "ce_id", Value: fmt.Appendf(nil, "c%d", n)}, {Key: "ce_source", Value: []byte("urn:a")},
+						{Key: "ce_type", Value: []byte(e.kind)}}}).FirstErr())
+				w.expect(e)
+			}
+			replica := w.start(next)
+			w.awaitBooked(sent)
+			w.stopGroup(replica) // A session reports its counts when it ends.
+			w.await("the sessions' counts", func() bool {
+				return w.count(fmt.Sprintf("pg_stat_user_tables WHERE relname = 'inbox_events' AND n_tup_ins >= %d", analyzed+own+sent)) == 1
+			})
+			require.Zero(t, w.count(fmt.Sprintf("pg_stat_user_indexes WHERE relname = 'inbox_events' AND idx_tup_read >= %d", own)))
+		})
+	}
 }

@@ -167,7 +167,9 @@ def _has_bare_id(connection: Connection, records: Sequence[Record]) -> bool:
     ids, row = numbered("{}", [record.bare_id for record in records if record.bare_id])
     if not row:
         return False
-    find = f"SELECT 1 FROM inbox_events WHERE consumer_group = :group AND event_id IN ({ids})"
+    # The subquery hides the name from the planner, which would scan a group that its statistics lack.
+    group = "(SELECT CAST(:group AS text))" if connection.dialect.name == "postgresql" else ":group"
+    find = f"SELECT 1 FROM inbox_events WHERE consumer_group = {group} AND event_id IN ({ids})"
     with on_primary(connection):
         return bool(run_on_driver(connection, find, row | {"group": records[0].group})[1])
 

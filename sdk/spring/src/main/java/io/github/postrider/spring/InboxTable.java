@@ -72,8 +72,10 @@ record InboxTable(Sql sql, String group, ServerWatch server) {
     }
 
     boolean hasAny(List<String> ids) throws SQLException {
-        String query = "SELECT event_id FROM inbox_events WHERE consumer_group = ? AND event_id IN (%s)";
-        return !sql.texts(query.formatted(Sql.repeat("?", ids.size())),
+        // The subquery hides the name from the planner, which would scan a group that its statistics lack.
+        String name = ids.size() > 1 && sql.database() == Database.POSTGRES ? "(SELECT CAST(? AS text))" : "?";
+        String query = "SELECT event_id FROM inbox_events WHERE consumer_group = %s AND event_id IN (%s)";
+        return !sql.texts(query.formatted(name, Sql.repeat("?", ids.size())),
                 Stream.concat(Stream.of(group), ids.stream()).toArray()).isEmpty();
     }
 
