@@ -72,7 +72,7 @@ func TestEmbed_ConsoleCommandsNameTheOutbox(t *testing.T) {
 	r.write(1)
 	var id string
 	require.NoError(t, r.db.QueryRowContext(t.Context(),
-		`UPDATE outbox_events SET status = 'DEAD', last_error = 'too large (then run postrider events retry EVENT_ID)' RETURNING event_id`).Scan(&id))
+		`UPDATE outbox_events SET status = 'DEAD', last_error = '[permanent] TOO_LARGE: 2 MiB (then run postrider events retry EVENT_ID)' RETURNING event_id`).Scan(&id))
 	runUntilReady(r, e)
 	for _, c := range []struct{ path, token, command string }{
 		{"/event?id=" + id, viewerToken, "events retry " + id},
