@@ -5,17 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
 
 // MarkDiscarded does to the tables what a consumer does with a discard. The inbox rows come first: consumers then drop the
 // events, and ignore any parked row that an interruption leaves.
 func (g Group) MarkDiscarded(ctx context.Context, ids []string) error {
-	conflict := " ON CONFLICT DO NOTHING"
-	if g.Table.Engine == string(outbox.MySQL) {
-		conflict = " ON DUPLICATE KEY UPDATE consumer_group = consumer_group"
-	}
 	for some := range slices.Chunk(ids, maxIDs/4) {
 		var rows []string
 		var args []any
@@ -23,7 +18,7 @@ func (g Group) MarkDiscarded(ctx context.Context, ids []string) error {
 			args = append(args, g.Name, id)
 			rows = append(rows, "("+g.Table.Param(len(args)-1)+", "+g.Table.Param(len(args))+")")
 		}
-		if _, err := g.Table.Exec(ctx, "INSERT INTO inbox_events (consumer_group, event_id) VALUES "+strings.Join(rows, ", ")+conflict, args...); err != nil {
+		if _, err := g.Table.Exec(ctx, "INSERT INTO inbox_events (consumer_group, event_id) VALUES "+strings.Join(rows, ", ")+g.unlessPresent(), args...); err != nil {
 			return explain("inbox_events", err)
 		}
 		where, args := g.among(some)
@@ -56,7 +51,4 @@ func (g Group) Undone(ctx context.Context, discards []deadletters.Discard) ([]st
 }
 
 // HasRows reports whether the group has applied any event in this database.
-func (g Group) HasRows(ctx context.Context) (bool, error) {
-	rows, err := g.Table.Query(ctx, "SELECT 1 FROM inbox_events WHERE consumer_group = "+g.Table.Param(1)+" LIMIT 1", g.Name)
-	return len(rows) > 0, explain("inbox_events", err)
-}
+func (g Group) HasRows(ctx context.Context) (bool, error) { return g.hasEvents(ctx, "inbox_events") }

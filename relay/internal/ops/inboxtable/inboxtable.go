@@ -50,13 +50,12 @@ func (g Group) Lookup(ctx context.Context, events []Identity) ([]State, error) {
 	for _, e := range events {
 		ids = append(ids, e.ID, e.BareID)
 	}
-	ids = slices.DeleteFunc(ids, func(id string) bool { return !storable(id) })
 	found := make(map[string]State, len(ids))
 	// An event moves from the first table to the second, so in this order it cannot slip through.
-	if err := g.find(ctx, "inbox_parked", ids, found, Parked); err != nil {
+	if err := g.find(ctx, "inbox_parked", "event_id", ids, func(row db.Row) { found[row[0].String] = Parked }); err != nil {
 		return nil, err
 	}
-	if err := g.find(ctx, "inbox_events", ids, found, Applied); err != nil {
+	if err := g.find(ctx, "inbox_events", "event_id", ids, func(row db.Row) { found[row[0].String] = Applied }); err != nil {
 		return nil, err
 	}
 	states := make([]State, len(events))
@@ -71,18 +70,36 @@ func storable(id string) bool {
 	return id != "" && utf8.ValidString(id) && !strings.Contains(id, "\x00")
 }
 
-func (g Group) find(ctx context.Context, table string, ids []string, found map[string]State, state State) error {
-	if rows, err := g.Table.Query(ctx, "SELECT 1 FROM "+table+" WHERE consumer_group = "+g.Table.Param(1)+" LIMIT 1", g.Name); len(rows) == 0 {
-		return explain(table, err)
+func (g Group) where() string { return " WHERE consumer_group = " + g.Table.Param(1) }
+
+// unlessPresent ends an INSERT that leaves existing rows alone.
+func (g Group) unlessPresent() string {
+	if g.Table.Engine == string(outbox.MySQL) {
+		return " ON DUPLICATE KEY UPDATE consumer_group = consumer_group"
 	}
+	return " ON CONFLICT DO NOTHING"
+}
+
+// hasEvents orders its query so that it uses the primary key. A scan would first read the rows of older groups.
+func (g Group) hasEvents(ctx context.Context, table string) (bool, error) {
+	rows, err := g.Table.Query(ctx, "SELECT 1 FROM "+table+g.where()+" ORDER BY event_id LIMIT 1", g.Name)
+	return len(rows) > 0, explain(table, err)
+}
+
+// find passes on the rows that a table has for the ids.
+func (g Group) find(ctx context.Context, table, columns string, ids []string, each func(db.Row)) error {
+	if has, err := g.hasEvents(ctx, table); !has {
+		return err
+	}
+	ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !storable(id) })
 	for some := range slices.Chunk(ids, maxIDs) {
 		where, args := g.among(some)
-		rows, err := g.Table.Query(ctx, "SELECT event_id FROM "+table+where, args...)
+		rows, err := g.Table.Query(ctx, "SELECT "+columns+" FROM "+table+where, args...)
 		if err != nil {
 			return explain(table, err)
 		}
 		for _, row := range rows {
-			found[row[0].String] = state
+			each(row)
 		}
 	}
 	return nil
@@ -104,7 +121,7 @@ func (g Group) among(ids []string) (where string, args []any) {
 
 // Horizon returns the time before which the group's rows may be pruned, or zero.
 func (g Group) Horizon(ctx context.Context) (time.Time, error) {
-	rows, err := g.Table.Query(ctx, "SELECT "+g.Table.DB().RFC3339("horizon")+" FROM inbox_horizon WHERE consumer_group = "+g.Table.Param(1), g.Name)
+	rows, err := g.Table.Query(ctx, "SELECT "+g.Table.DB().RFC3339("horizon")+" FROM inbox_horizon"+g.where(), g.Name)
 	if len(rows) == 0 {
 		return time.Time{}, explain("inbox_horizon", err)
 	}

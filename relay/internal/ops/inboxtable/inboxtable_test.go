@@ -21,6 +21,7 @@ func TestALookupReadsOnlyItsOwnRows(t *testing.T) {
 		CREATE TABLE inbox_events (consumer_group text, event_id text, processed_at timestamptz DEFAULT now(),
 			PRIMARY KEY (consumer_group, event_id)) WITH (autovacuum_enabled = false);
 		INSERT INTO inbox_events SELECT 'analyzed', generate_series(1, 50000);
+		INSERT INTO inbox_events SELECT 'later', generate_series(1, 50000);
 		ANALYZE inbox_events;
 		INSERT INTO inbox_events SELECT 'new', generate_series(1, 5000)`)
 	require.NoError(t, err)
@@ -28,7 +29,7 @@ func TestALookupReadsOnlyItsOwnRows(t *testing.T) {
 	for n := range 100 {
 		ids = append(ids, strconv.Itoa(n+1))
 	}
-	for _, name := range []string{"analyzed", "new"} {
+	for _, name := range []string{"analyzed", "later", "new"} {
 		t.Run(name, func(t *testing.T) {
 			tx, err := db.BeginTx(t.Context(), nil)
 			require.NoError(t, err)

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/cascade"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // dropRows is how many inbox rows one statement of Drop deletes.
@@ -16,8 +17,6 @@ const dropRows = 5000
 
 // tables ends with the positions, so that a consumer which starts after an interrupted Drop repeats nothing.
 var tables = []string{"inbox_events", "inbox_parked", "inbox_horizon", "inbox_watermarks"}
-
-func (g Group) where() string { return " WHERE consumer_group = " + g.Table.Param(1) }
 
 // Exists reports whether any of the tables has a row of the group.
 func (g Group) Exists(ctx context.Context) (bool, error) {
@@ -54,17 +53,9 @@ func (g Group) ParkedKeys(ctx context.Context) (map[[2]string]bool, error) {
 // AppliedAt returns the times of those events that have inbox rows, by id.
 func (g Group) AppliedAt(ctx context.Context, ids []string) (map[string]time.Time, error) {
 	found := map[string]time.Time{}
-	for some := range slices.Chunk(slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !storable(id) }), maxIDs) {
-		where, args := g.among(some)
-		rows, err := g.Table.Query(ctx, "SELECT event_id, "+g.Table.DB().RFC3339("processed_at")+" FROM inbox_events"+where, args...)
-		if err != nil {
-			return nil, explain("inbox_events", err)
-		}
-		for _, row := range rows {
-			found[row[0].String], _ = time.Parse(time.RFC3339Nano, row[1].String)
-		}
-	}
-	return found, nil
+	return found, g.find(ctx, "inbox_events", "event_id, "+g.Table.DB().RFC3339("processed_at"), ids, func(row db.Row) {
+		found[row[0].String], _ = time.Parse(time.RFC3339Nano, row[1].String)
+	})
 }
 
 // CountSince returns the number of inbox rows from a time on.

@@ -22,7 +22,7 @@ func (s Skips) Add(id string) { s[inbox.KeyText([]byte(id))] = true }
 
 // Skips returns those that the database records.
 func (g Group) Skips(ctx context.Context) (Skips, error) {
-	rows, err := g.Table.Query(ctx, "SELECT record_key FROM inbox_watermarks WHERE consumer_group = "+g.Table.Param(1)+" AND stream = '"+skipStream+"'", g.Name)
+	rows, err := g.Table.Query(ctx, "SELECT record_key FROM inbox_watermarks"+g.where()+" AND stream = '"+skipStream+"'", g.Name)
 	skips := Skips{}
 	for _, row := range rows {
 		skips[row[0].String] = true
@@ -49,12 +49,7 @@ func (g Group) Skip(ctx context.Context, id string) (skipped bool, err error) {
 
 // RecordSkips keeps events from counting as applied. It writes no inbox rows.
 func (g Group) RecordSkips(ctx context.Context, skips Skips) error {
-	insert := "INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES (" + g.Table.Param(1) + ", '" + skipStream + "', " + g.Table.Param(2) + ", 0) "
-	if g.Table.Engine == string(outbox.MySQL) {
-		insert += "ON DUPLICATE KEY UPDATE version = version"
-	} else {
-		insert += "ON CONFLICT DO NOTHING"
-	}
+	insert := "INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES (" + g.Table.Param(1) + ", '" + skipStream + "', " + g.Table.Param(2) + ", 0)" + g.unlessPresent()
 	for key := range skips {
 		if _, err := g.Table.Exec(ctx, insert, g.Name, key); err != nil {
 			return explain("inbox_watermarks", err)
