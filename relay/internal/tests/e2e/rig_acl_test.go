@@ -86,6 +86,12 @@ func (u kafkaUser) allow(what string, allowed bool) {
 	case "reading events":
 		acl.Topics(r.name).Operations(kadm.OpRead)
 	}
+	u.set(acl, allowed)
+}
+
+// set returns once the broker has applied the change.
+func (u kafkaUser) set(acl *kadm.ACLBuilder, allowed bool) {
+	r, ctx := u.r, context.Background()
 	var err error
 	if allowed {
 		_, err = r.admin.CreateACLs(ctx, acl)
