@@ -222,7 +222,7 @@ func (d *backfilled) print(c *cli) error {
 		}
 	})
 	for _, topic := range d.LeftAlone {
-		c.talk("the gaps in %s were left alone, because the history has no event of that topic; "+
+		c.talk("the gaps in %s were not filled, because the history has no event of that topic; "+
 			"see docs/operate/recipes.md#closing-a-gap", printable(topic))
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.Ignored)) {

@@ -282,7 +282,7 @@ func TestInboxBackfill_LeavesAnotherOutboxsGapOpen(t *testing.T) {
 	h.expire()
 	h.expireBefore(4)
 	h.consume(always)
-	require.Contains(t, h.backfill(exitDone, "--topics", "orders", "--allow-incomplete"), "the gaps in orders were left alone")
+	require.Contains(t, h.backfill(exitDone, "--topics", "orders", "--allow-incomplete"), "the gaps in orders were not filled")
 	h.requireAt(0, 0)
 	require.EqualValues(t, 1, h.position())
 }

@@ -22,7 +22,7 @@ func inboxDropCommand(c *cli) *cobra.Command {
 		Short: "Delete all that Kafka and the inbox know of a stopped group",
 		Long: "Empty a group's replay, retry and dead-letter topics, and delete its offsets and its rows in the consumer's database.\n" +
 			"If a consumer starts under that name afterwards, every handler runs again, also for discarded events.\n" +
-			"Your own tables are left alone. The group must have no members.",
+			"Your own tables do not change. The group must have no members.",
 		Example: "  postrider inbox drop --group points --dry-run",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -32,7 +32,7 @@ func inboxRewindCommand(c *cli) *cobra.Command {
 			"by their offsets, or which the group read before it had an inbox.\n" +
 			"With --forget, the inbox rows of those records are deleted, so that their handlers run again. Discarded and skipped\n" +
 			"events keep theirs. Undo the events' effects first, unless the handlers can safely run twice.\n" +
-			"Nothing moves forward, and the group's replay topic is left alone. The group must have no members.",
+			"Nothing moves forward, and the offsets of the group's replay topic do not change. The group must have no members.",
 		Example: "  postrider inbox rewind --group points --to 2027-01-04T05:30:00Z --dry-run\n" +
 			"  postrider inbox rewind --group points --to oldest --topics Order-events\n" +
 			"  postrider inbox rewind --group points --to 6h --forget --type OrderRefunded",

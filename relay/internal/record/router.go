@@ -71,6 +71,15 @@ func (r *Router) Route(e *event.Event) (Destination, *event.Failure) {
 	return d, nil
 }
 
+// RouteRow is Route with the topic of the row's receipt, because routes may have changed since it was sent.
+func (r *Router) RouteRow(row *event.EventRow) (Destination, *event.Failure) {
+	to, failure := r.Route(&row.Event)
+	if row.Receipt != nil && row.Receipt.Topic != "" {
+		to.Topic, failure = row.Receipt.Topic, nil
+	}
+	return to, failure
+}
+
 func (r *Router) match(e *event.Event) *Route {
 	for i := range r.Routes {
 		route := &r.Routes[i]

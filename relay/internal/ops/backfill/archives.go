@@ -19,9 +19,9 @@ type archives struct {
 	owners map[string]string // by path
 }
 
-func listArchives(j *Job) (*archives, error) {
-	files, err := archive.Files(j.Archives)
-	return &archives{j, files, map[string]string{}}, err
+func (a *archives) list() (err error) {
+	a.files, err = archive.Files(a.job.Archives)
+	return err
 }
 
 // of tells tables of the same name apart by the last part of their retention.archive_dir, which a copy of it usually keeps.

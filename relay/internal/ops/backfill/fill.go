@@ -59,7 +59,7 @@ func (p *Plan) Fill(ctx context.Context, result *Result) error {
 			empty[w.Window] = w.LogStart
 		}
 	}
-	if err := p.job.Positions.Advance(ctx, empty, func(*sql.Tx, bool) error { return nil }); err != nil || p.Events() == 0 {
+	if err := p.job.Positions.Advance(ctx, empty, nil); err != nil || p.Events() == 0 {
 		return err
 	}
 	group := p.job.Inbox.Name

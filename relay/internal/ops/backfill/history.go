@@ -12,7 +12,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/extsort"
-	"github.com/postrider/postrider/relay/internal/retention/archive"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -60,8 +59,8 @@ func (h *history) close() {
 
 // read takes the sample first, so that each of its records has a row by then.
 func (h *history) read(ctx context.Context) error {
-	files, err := listArchives(h.job)
-	if err != nil {
+	files := &archives{job: h.job, owners: map[string]string{}}
+	if err := files.list(); err != nil {
 		return err
 	}
 	if err := h.sample.take(ctx, h.job.Client, h.windows); err != nil {
@@ -112,7 +111,7 @@ func (h *history) readOutbox(ctx context.Context, cfg *store.Target, files *arch
 	if err != nil {
 		return err
 	}
-	return h.readRows(ctx, &source{b, rows, len(own) > 0, false}, outbox, own)
+	return h.readRows(ctx, &source{b, rows, len(own) > 0, false}, outbox, files)
 }
 
 // noteUnread takes an outbox whose events the history will lack. A few of them would pass for markers.
@@ -127,18 +126,17 @@ func (h *history) noteUnread(ctx context.Context, cfg *store.Target, outbox stor
 }
 
 // readRows reads the table first, or a row that is pruned meanwhile would be in neither.
-func (h *history) readRows(ctx context.Context, s *source, outbox store.Outbox, own []archive.File) error {
+func (h *history) readRows(ctx context.Context, s *source, outbox store.Outbox, files *archives) error {
 	add := func(row *event.EventRow) error { return h.add(s, row) }
 	if err := outbox.Scan(ctx, event.Period{}, add); err != nil {
 		return err
 	}
-	if len(h.job.Archives) > 0 { // Files may have been added during the scan.
-		files, err := listArchives(h.job)
-		if err != nil {
-			return err
-		} else if own, err = files.of(s.cfg, s.table); err != nil {
-			return err
-		}
+	if err := files.list(); err != nil { // Files may have been added during the scan.
+		return err
+	}
+	own, err := files.of(s.cfg, s.table)
+	if err != nil {
+		return err
 	}
 	for _, file := range own {
 		if err := file.Events(ctx, s.table, add); err != nil {
@@ -173,7 +171,7 @@ func (h *history) add(s *source, row *event.EventRow) error {
 	if h.rows++; h.rows%10_000 == 0 {
 		h.job.Progress(Progress{Read: h.rows})
 	}
-	to := s.destination(row)
+	to, _ := s.router.RouteRow(row) // An illegal topic is none of these.
 	if !h.topics[to.Topic] {
 		return nil
 	}

@@ -45,18 +45,6 @@ func newBuilder(ctx context.Context, cfg *store.Target, dryRun bool) (b *builder
 	return b, err
 }
 
-// destination prefers the receipt's topic, because routes may have changed since.
-func (b *builder) destination(row *event.EventRow) record.Destination {
-	to, failure := b.router.Route(&row.Event)
-	if failure != nil {
-		to.Key = row.Key
-	}
-	if row.Receipt != nil {
-		to.Topic = cmp.Or(row.Receipt.Topic, to.Topic)
-	}
-	return to
-}
-
 // keepsItsPlace is false for a scheduled event, which later rows of its key may have passed.
 func (b *builder) keepsItsPlace(row *event.EventRow) bool {
 	return sqlstore.KindOfSent(b.rule, row, true) == schedule.Ordinary

@@ -234,11 +234,7 @@ func (e *eraser) noteTopic(row *event.EventRow, sent time.Time) {
 		sent = row.SentAt
 	}
 	router := e.cfg.Router()
-	to, failure := router.Route(&row.Event)
-	if row.Receipt != nil && row.Receipt.Topic != "" {
-		to.Topic, failure = row.Receipt.Topic, nil
-	}
-	if failure == nil && sent.After(e.topics[to.Topic]) {
+	if to, failure := router.RouteRow(row); failure == nil && sent.After(e.topics[to.Topic]) {
 		e.topics[to.Topic] = sent
 	}
 }

@@ -69,11 +69,11 @@ func (g *Group) AddPositions(ctx context.Context, windows []*Window) error {
 	if err := g.insert(ctx, missing); err != nil {
 		return err
 	}
-	return g.Advance(ctx, unmoved, func(*sql.Tx, bool) error { return nil })
+	return g.Advance(ctx, unmoved, nil)
 }
 
 // Advance raises positions, if check passes in the same transaction. So a failover cannot come between the two.
-// check is told whether a consumer has ever kept its positions in this database.
+// check may be nil. It is told whether a consumer has ever kept its positions in this database.
 func (g *Group) Advance(ctx context.Context, to map[*Window]int64, check func(tx *sql.Tx, hasConsumer bool) error) error {
 	tx, err := g.db.BeginTx(ctx, nil)
 	if err != nil {
@@ -100,8 +100,10 @@ func (g *Group) Advance(ctx context.Context, to map[*Window]int64, check func(tx
 				Fix:    "if the consumer was started too early, or resumed by mistake, see docs/operate/recipes.md#rebuilding-a-projection\notherwise run the command again"}
 		}
 	}
-	if err := check(tx, rows[position.SinceRow] > 0); err != nil {
-		return err
+	if check != nil {
+		if err := check(tx, rows[position.SinceRow] > 0); err != nil {
+			return err
+		}
 	}
 	if err := tx.Commit(); err != nil {
 		return fmt.Errorf("update inbox_watermarks: %w", err)

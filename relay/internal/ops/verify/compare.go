@@ -93,21 +93,12 @@ func (c *Checker) addHeader(e *entry, name string, value []byte) {
 	e.Sum.Headers += maphash.Comparable(seed, [2]uint64{maphash.String(seed, name), maphash.Bytes(seed, value)})
 }
 
-// destination is a row's route, but with the topic of its receipt, because routes may have changed since.
-func (c *Checker) destination(row *event.EventRow) (record.Destination, *event.Failure) {
-	to, failure := c.router.Route(&row.Event)
-	if row.Receipt != nil && row.Receipt.Topic != "" {
-		to.Topic, failure = row.Receipt.Topic, nil
-	}
-	return to, failure
-}
-
 // expected summarizes the record that a relay with this configuration builds from the row. It also returns that record.
 func (c *Checker) expected(row *event.EventRow) (*entry, *event.Record, error) {
 	if row.Malformed != nil {
 		return nil, nil, row.Malformed
 	}
-	to, failure := c.destination(row)
+	to, failure := c.router.RouteRow(row)
 	if failure != nil {
 		return nil, nil, errors.New(failure.Text)
 	}

@@ -112,7 +112,7 @@ func (k *inboxCheck) takeUnsent(row *event.EventRow, seq int64) error {
 	if event.AsSetup(err) != nil {
 		return err
 	} else if err != nil { // What was published can be found by its id all the same.
-		to, _ := k.c.destination(row)
+		to, _ := k.c.router.RouteRow(row)
 		e, record = &entry{At: Position{to.Topic, -1, -1}}, &event.Record{}
 	}
 	e.Seq = seq + 1

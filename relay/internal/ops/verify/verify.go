@@ -265,7 +265,7 @@ func (c *Checker) readNeighbors(ctx context.Context, table store.Outbox, x scope
 		since = since.Add(-time.Duration(x.margin) * time.Millisecond)
 	}
 	return table.Scan(ctx, event.Between(since, time.Time{}), func(row *event.EventRow) error {
-		if to, failure := c.destination(row); failure == nil && row.ID != "" && c.topics[to.Topic] != nil {
+		if to, failure := c.router.RouteRow(row); failure == nil && row.ID != "" && c.topics[to.Topic] != nil {
 			return m.addNeighbor(to.Topic, row.ID)
 		}
 		return nil
