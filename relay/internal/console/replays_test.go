@@ -6,10 +6,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/internal/copytopic"
 	"github.com/postrider/postrider/internal/offsetmeta"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -85,7 +87,14 @@ func TestDiscard_WaitsOnlyForAConsumerThatParksKeys(t *testing.T) {
 }
 
 func (f deadLetterFixture) backfill(group, origin string, at time.Time) {
-	f.produce(group+".replay", "k", at, "postrider_dead_group", group, "postrider_dead_topic", origin, "postrider_dead_event_id", "old", copytopic.HeaderBackfill, "1")
+	feed, err := deadletters.NewFeed(f.t.Context(), f.server.Config.Cluster, group, group+".dead")
+	f.must(err)
+	defer feed.Close()
+	r := &kgo.Record{Key: []byte("k"), Timestamp: at}
+	for name, value := range map[string]string{"postrider_dead_group": group, "postrider_dead_topic": origin, "postrider_dead_event_id": "old", copytopic.HeaderBackfill: "1"} {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
+	}
+	f.must(feed.Send(f.t.Context(), []*kgo.Record{r}))
 }
 
 func TestGap_NamesBothRemediesUnlessABackfillRuns(t *testing.T) {

@@ -204,10 +204,10 @@ func replayOf(record *kgo.Record) Replay {
 	return r
 }
 
-// backfilledLately looks at each partition's last record. A backfill uses no transaction, so no marker follows its own.
+// backfilledLately looks at each partition's last record. The marker of its transaction follows it.
 func (w *Watcher) backfilledLately(ctx context.Context, t *topic, g ops.ConsumerGroup) (found bool, err error) {
 	for partition, extent := range t.extents {
-		extent.From = max(extent.From, extent.To-1)
+		extent.From = max(extent.From, extent.To-2)
 		err = w.Groups.Try(ops.ReadTopic, t.reader.Topic, func() error {
 			return t.reader.Read(ctx, partition, extent, func(record *kgo.Record) error {
 				r := replayOf(record)
