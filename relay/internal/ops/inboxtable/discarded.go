@@ -19,11 +19,11 @@ func (g Group) MarkDiscarded(ctx context.Context, ids []string) error {
 			rows = append(rows, "("+g.Table.Param(len(args)-1)+", "+g.Table.Param(len(args))+")")
 		}
 		if _, err := g.Table.Exec(ctx, "INSERT INTO inbox_events (consumer_group, event_id) VALUES "+strings.Join(rows, ", ")+g.unlessPresent(), args...); err != nil {
-			return explain("inbox_events", err)
+			return explainChange("inbox_events", err)
 		}
 		where, args := g.among(some)
 		if _, err := g.Table.Exec(ctx, "DELETE FROM inbox_parked"+where, args...); err != nil {
-			return explain("inbox_parked", err)
+			return explainChange("inbox_parked", err)
 		}
 	}
 	return nil

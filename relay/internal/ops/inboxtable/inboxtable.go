@@ -128,7 +128,14 @@ func (g Group) Horizon(ctx context.Context) (time.Time, error) {
 	return time.Parse(time.RFC3339Nano, rows[0][0].String)
 }
 
-func explain(table string, err error) error {
+// explain is for a query. An auditor's user should get no more than it needs.
+func explain(table string, err error) error { return explainAs("SELECT", table, err) }
+
+func explainChange(table string, err error) error {
+	return explainAs("SELECT, INSERT, UPDATE and DELETE", table, err)
+}
+
+func explainAs(privileges, table string, err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -137,7 +144,7 @@ func explain(table string, err error) error {
 			Fix: "check that this is the consumer's database\nif that is new, run postrider schema apply --only inbox"}
 	case db.Denied(err):
 		return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + table, Reason: "permission denied", Err: err,
-			Fix: "grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables"}
+			Fix: "grant this user " + privileges + " on the inbox's tables"}
 	}
 	return fmt.Errorf("%s: %w", table, err)
 }

@@ -89,7 +89,7 @@ func (g Group) Forget(ctx context.Context, ids []string) error {
 	for some := range slices.Chunk(ids, maxIDs) {
 		where, args := g.among(some)
 		if _, err := g.Table.Exec(ctx, "DELETE FROM inbox_events"+where, args...); err != nil {
-			return explain("inbox_events", err)
+			return explainChange("inbox_events", err)
 		}
 	}
 	return nil
@@ -102,7 +102,7 @@ func (g Group) Rename(ctx context.Context, to string, discards Skips) error {
 	}
 	for _, table := range tables {
 		if _, err := g.Table.Exec(ctx, "UPDATE "+table+" SET consumer_group = "+g.Table.Param(1)+" WHERE consumer_group = "+g.Table.Param(2), to, g.Name); err != nil {
-			return explain(table, err)
+			return explainChange(table, err)
 		}
 	}
 	return nil
@@ -112,7 +112,7 @@ func (g Group) Rename(ctx context.Context, to string, discards Skips) error {
 func (g Group) RequireDelete(ctx context.Context) error {
 	for _, table := range tables {
 		if _, err := g.Table.Exec(ctx, "DELETE FROM "+table+g.where()+" AND 1 = 0", g.Name); err != nil {
-			return explain(table, err)
+			return explainChange(table, err)
 		}
 	}
 	return nil
@@ -130,14 +130,14 @@ func (g Group) Drop(ctx context.Context, progress func(deleted int64)) error {
 		}
 		n, err := g.Table.Exec(ctx, "DELETE"+from+" AND event_id <= "+g.Table.Param(3), g.Name, after, rows[0][0].String)
 		if err != nil {
-			return explain("inbox_events", err)
+			return explainChange("inbox_events", err)
 		}
 		after, deleted = rows[0][0].String, deleted+n
 		progress(deleted)
 	}
 	for _, table := range tables {
 		if _, err := g.Table.Exec(ctx, "DELETE FROM "+table+g.where(), g.Name); err != nil {
-			return explain(table, err)
+			return explainChange(table, err)
 		}
 	}
 	return nil

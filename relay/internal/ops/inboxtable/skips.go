@@ -40,7 +40,7 @@ func (g Group) Skip(ctx context.Context, id string) (skipped bool, err error) {
 	}
 	inserted, err := g.Table.Exec(ctx, insert, g.Name, id)
 	if err != nil || inserted == 0 {
-		return false, explain("inbox_events", err)
+		return false, explainChange("inbox_events", err)
 	}
 	skips := Skips{}
 	skips.Add(id)
@@ -52,7 +52,7 @@ func (g Group) RecordSkips(ctx context.Context, skips Skips) error {
 	insert := "INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version) VALUES (" + g.Table.Param(1) + ", '" + skipStream + "', " + g.Table.Param(2) + ", 0)" + g.unlessPresent()
 	for key := range skips {
 		if _, err := g.Table.Exec(ctx, insert, g.Name, key); err != nil {
-			return explain("inbox_watermarks", err)
+			return explainChange("inbox_watermarks", err)
 		}
 	}
 	return nil
