@@ -37,6 +37,7 @@ func verifyCommand(c *cli) *cobra.Command {
 			"So can those from before a route changed, if the table has no kafka_offset column.\n\n" +
 			"--inbox also sorts each published event of a group's topics into applied, discarded, dead, waiting, unread and missing.\n" +
 			"The last four are findings, and so is a type without any inbox row, unless --ignore-type names it.\n" +
+			"Without --since, it starts at the earliest time that it can prove, and prints that.\n" +
 			"A range that reaches before retention.sent or the inbox's horizon cannot be proven, and exits with 3.",
 		Example: "  postrider verify --since 24h\n  postrider verify --since 2026-03-01 --until 2026-03-02 --repair --dry-run\n" +
 			"  postrider verify --since 7d --until 5m --inbox inventory=env:INVENTORY_URL --ignore-type OrderViewed",
@@ -45,6 +46,7 @@ func verifyCommand(c *cli) *cobra.Command {
 	}
 	fl := cmd.Flags()
 	registerPeriod(cmd, &f.period)
+	fl.Lookup("since").Usage += " (default all)"
 	fl.IntVar(&f.limit, "limit", 1000, "maximum findings of each kind to list, and events to repair")
 	fl.StringArrayVar(&f.inboxes, "inbox", nil, "check that a group has applied the events; GROUP=URL or GROUP=env:VARIABLE of its database")
 	fl.StringArrayVar(&f.ignored, "ignore-type", nil, "an event type that the group ignores; may be repeated")
