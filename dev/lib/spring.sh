@@ -39,17 +39,16 @@ test_spring() {
     stage 'spring, Boot 4' maven --file "$SPRING_SDK" -Dboot4 test
 }
 
-# test_libraries_briefly is for the default tier. Each suite keeps one core busy, so they run side by side. Spring's is the
-# shorter one, so its core also takes Python's slowest files.
+# test_libraries_briefly is for the default tier. The suites run side by side, and so do Python's slowest files, which mostly wait.
 test_libraries_briefly() {
-    local spring status=0 slowest=(tests/test_{consumer,released_revisions}.py)
-    {
-        maven --file "$SPRING_SDK" -DexcludedGroups=wide test || status=1
-        PYTEST_ADDOPTS=${slowest[*]} run_pytest && exit $status
-    } >"$WORK/spring.log" 2>&1 &
+    local spring slow status=0 slowest=(tests/test_{consumer,released_revisions}.py)
+    maven --file "$SPRING_SDK" -DexcludedGroups=wide test >"$WORK/spring.log" 2>&1 &
     spring=$!
+    PYTEST_ADDOPTS=${slowest[*]} run_pytest >"$WORK/slowest.log" 2>&1 &
+    slow=$!
     PYTEST_ADDOPTS=${slowest[*]/#/--ignore=} run_pytest || status=1
     wait "$spring" || status=1
-    cat "$WORK/spring.log"
+    wait "$slow" || status=1
+    cat "$WORK/spring.log" "$WORK/slowest.log"
     return $status
 }
