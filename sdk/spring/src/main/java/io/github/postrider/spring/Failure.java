@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Objects;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /** Why an attempt failed. Its own message is safe to log, but those of its causes can quote the payload. */
@@ -18,7 +19,9 @@ final class Failure extends RuntimeException {
     // A handler may copy such a text from a wrapper that it then drops.
     private static final String QUOTED_ERROR =
             "(?s)(\\w+Callback; |could not execute |### Error |ERROR: [^\\n]*\\n +Detail: |Duplicate entry ').*";
-    private static final String PLATFORM = "(java|jdk|sun|org\\.springframework)\\..*";
+    private static final Pattern PLATFORM = Pattern.compile("(java|jdk|sun|org\\.springframework)\\.");
+    private static final Pattern ROOT_PACKAGE = Pattern.compile("^((\\w+\\.){0,2}).*");
+    private static final String OWN_PACKAGE = Failure.class.getPackageName() + ".";
     private static final int MAX_CAUSES = 50;
 
     enum Kind {
@@ -138,18 +141,22 @@ final class Failure extends RuntimeException {
     /** Returns the error's innermost line in the handler's own packages, since a driver's says little, or null. */
     String errorPlace() {
         List<StackTraceElement> frames = Stream.ofNullable(getCause()).flatMap(e -> Stream.of(e.getStackTrace()))
-                .filter(frame -> frame.getLineNumber() > 0 && !frame.getClassName().matches(PLATFORM))
+                .filter(frame -> frame.getLineNumber() > 0 && !isPlatform(frame))
                 .dropWhile(Failure::isOurs).takeWhile(frame -> !isOurs(frame)).toList();
         if (frames.isEmpty()) {
             return null;
         }
-        String root = frames.get(frames.size() - 1).getClassName().replaceFirst("^((\\w+\\.){0,2}).*", "$1");
+        String root = ROOT_PACKAGE.matcher(frames.get(frames.size() - 1).getClassName()).replaceFirst("$1");
         return frames.stream().filter(frame -> frame.getClassName().startsWith(root)).findFirst()
                 .map(frame -> (frame.getFileName() + ":" + frame.getLineNumber()).intern()).orElseThrow();
     }
 
     private static boolean isOurs(StackTraceElement frame) {
-        return frame.getClassName().startsWith(Failure.class.getPackageName() + ".");
+        return frame.getClassName().startsWith(OWN_PACKAGE);
+    }
+
+    private static boolean isPlatform(StackTraceElement frame) {
+        return PLATFORM.matcher(frame.getClassName()).lookingAt();
     }
 
     /** Returns the database's error among the causes, or null. */
@@ -195,7 +202,7 @@ final class Failure extends RuntimeException {
         for (Throwable cause : tree(getCause())) {
             text.append(": ").append(cause.getClass().getSimpleName());
             Stream.of(cause.getStackTrace())
-                    .filter(frame -> frame.getFileName() != null && !frame.getClassName().matches(PLATFORM)).findFirst()
+                    .filter(frame -> frame.getFileName() != null && !isPlatform(frame)).findFirst()
                     .ifPresent(frame -> text.append(" at ").append(frame.getFileName() + ":" + frame.getLineNumber()));
         }
         DatabaseError stated = stated();
