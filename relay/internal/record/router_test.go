@@ -135,3 +135,16 @@ func TestClip(t *testing.T) {
 	require.Equal(t, "a…", clip("aéé", 2), "not in the middle of a rune")
 	require.Equal(t, "…", clip("é", 1))
 }
+
+func TestRouteRow_KeepsTheTopicOfTheReceipt(t *testing.T) {
+	t.Parallel()
+	r := &Router{Routes: []Route{{Topic: MustTemplate("not legal"), Key: MustTemplate("${aggregate_id}")}}}
+	row := &event.EventRow{Event: event.Event{AggregateID: "o-1", Key: new("tenant-7")}}
+	_, failure := r.RouteRow(row)
+	require.NotNil(t, failure, "an unsent row has only today's route")
+
+	row.Receipt = &event.Receipt{Topic: "orders"}
+	to, failure := r.RouteRow(row)
+	require.Nil(t, failure)
+	require.Equal(t, Destination{Topic: "orders", Key: new("o-1")}, to)
+}

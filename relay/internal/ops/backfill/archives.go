@@ -15,18 +15,16 @@ import (
 // archives gives each file to the outbox that wrote it. Another outbox's field rules could leak its payloads.
 type archives struct {
 	job    *Job
-	files  []archive.File
 	owners map[string]string // by path
-}
-
-func (a *archives) list() (err error) {
-	a.files, err = archive.Files(a.job.Archives)
-	return err
 }
 
 // of tells tables of the same name apart by the last part of their retention.archive_dir, which a copy of it usually keeps.
 func (a *archives) of(cfg *store.Target, table *sqlstore.Admin) (own []archive.File, err error) {
-	for _, file := range a.files {
+	files, err := archive.Files(a.job.Archives)
+	if err != nil {
+		return nil, err
+	}
+	for _, file := range files {
 		path, _ := filepath.Abs(file.Path)
 		holds := func(o *store.Target) bool {
 			dir := o.Retention.ArchiveDir
@@ -44,11 +42,12 @@ func (a *archives) of(cfg *store.Target, table *sqlstore.Admin) (own []archive.F
 	return own, nil
 }
 
-func (a *archives) warnOfUnread() {
-	unread := slices.DeleteFunc(slices.Clone(a.files), func(f archive.File) bool { return a.owners[f.Path] != "" })
+// warnOfUnread takes the files from before any outbox was read. A later one may hold rows that were read from their table.
+func (a *archives) warnOfUnread(files []archive.File) {
+	unread := slices.DeleteFunc(slices.Clone(files), func(f archive.File) bool { return a.owners[f.Path] != "" })
 	if len(unread) > 0 {
 		a.job.Warn(fmt.Sprintf("%d of the archive files were left out, such as %s, because they are of other tables", len(unread), unread[0].Path))
-	} else if len(a.files) == 0 && len(a.job.Archives) > 0 {
+	} else if len(files) == 0 && len(a.job.Archives) > 0 {
 		a.job.Warn("--archive has no *.jsonl.gz files")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/extsort"
+	"github.com/postrider/postrider/relay/internal/retention/archive"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -60,7 +61,8 @@ func (h *history) close() {
 // read takes the sample first, so that each of its records has a row by then.
 func (h *history) read(ctx context.Context) error {
 	files := &archives{job: h.job, owners: map[string]string{}}
-	if err := files.list(); err != nil {
+	given, err := archive.Files(h.job.Archives)
+	if err != nil {
 		return err
 	}
 	if err := h.sample.take(ctx, h.job.Client, h.windows); err != nil {
@@ -74,7 +76,7 @@ func (h *history) read(ctx context.Context) error {
 			return err
 		}
 	}
-	files.warnOfUnread()
+	files.warnOfUnread(given)
 	for _, w := range h.windows {
 		w.known = h.published[w.Topic]
 	}
@@ -131,10 +133,7 @@ func (h *history) readRows(ctx context.Context, s *source, outbox store.Outbox, 
 	if err := outbox.Scan(ctx, event.Period{}, add); err != nil {
 		return err
 	}
-	if err := files.list(); err != nil { // Files may have been added during the scan.
-		return err
-	}
-	own, err := files.of(s.cfg, s.table)
+	own, err := files.of(s.cfg, s.table) // Files may have been added during the scan.
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func (g Group) Skip(ctx context.Context, id string) (skipped bool, err error) {
 	if g.Table.Engine == string(outbox.MySQL) { // With CLIENT_FOUND_ROWS, ON DUPLICATE KEY UPDATE would count an existing row.
 		insert = "INSERT IGNORE" + insert[len("INSERT"):]
 	} else {
-		insert += " ON CONFLICT DO NOTHING"
+		insert += g.unlessPresent()
 	}
 	inserted, err := g.Table.Exec(ctx, insert, g.Name, id)
 	if err != nil || inserted == 0 {
