@@ -125,13 +125,15 @@ func TestRound_OnPostgreSQLEndsByItselfIfTheMemberFreezes(t *testing.T) {
 	t.Parallel()
 	w := mixed(t, servers[0], 1)
 	var freeze atomic.Bool
-	frozen, thaw := make(chan struct{}), make(chan struct{})
+	frozen := make(chan struct{})
+	freezing, thaw := context.WithCancel(t.Context())
+	defer thaw()
 	db := w.watched(servers[0], func() func([]byte) {
 		raised := false
 		return func(statement []byte) {
 			if raised && freeze.CompareAndSwap(true, false) {
 				close(frozen)
-				<-thaw
+				<-freezing.Done()
 			}
 			raised = bytes.Contains(statement, []byte("SET updated_at")) && !bytes.Contains(statement, []byte("EXPLAIN"))
 		}
@@ -140,8 +142,8 @@ func TestRound_OnPostgreSQLEndsByItselfIfTheMemberFreezes(t *testing.T) {
 	w.start(func(o *consumer.Options) { o.DB = db })
 	w.produce(w.events(0, 0, 1, "a")...)
 	<-frozen
+	require.Less(t, w.committed(w.topic, 0), int64(1)) // Once the lock is gone, a round on another connection may save it.
 	w.exec("UPDATE inbox_watermarks SET updated_at = now()")
-	require.Less(t, w.committed(w.topic, 0), int64(1))
-	close(thaw)
+	thaw()
 	w.consumeTo(1, 2)
 }
