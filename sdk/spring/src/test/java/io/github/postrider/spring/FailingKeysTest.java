@@ -115,8 +115,13 @@ class FailingKeysTest extends OnKafka {
         assertThat(Shares.of(new DriverManagerDataSource(), 1).connections().availablePermits()).isGreaterThan(1000);
     }
 
+    /** The serial collector leaves dead objects in up to 5% of the old generation, except in every fourth collection. */
     private static long heap() {
-        System.gc();
-        return Runtime.getRuntime().totalMemory() - Runtime.getRuntime().freeMemory();
+        long least = Long.MAX_VALUE;
+        for (int i = 0; i < 4; i++) {
+            System.gc();
+            least = Math.min(least, Runtime.getRuntime().totalMemory() - Runtime.getRuntime().freeMemory());
+        }
+        return least;
     }
 }
