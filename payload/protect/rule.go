@@ -21,6 +21,7 @@ type Rule struct {
 	Mask      []string // replaced with "***"
 	Hash      []string // replaced with their HMAC-SHA256 in hexadecimal
 	Encrypt   []string // replaced with {"$encrypted":"<base64>"}
+	Exact     bool     // a type or field with a similar name is no mistake
 }
 
 // Validate checks the event type and the paths. It needs no keys.

@@ -37,6 +37,7 @@ type Config struct {
 	listed                              bool // under outboxes
 	discovered                          bool // so it may use ${tenant}
 	entries                             []OutboxEntry
+	listNames                           *[]string // patterns for the names in the list that it is an entry of
 }
 
 // AdaptivePolling reports whether relay.poll_interval is left unset, so that the relay may poll more often.
@@ -80,6 +81,7 @@ type Outbox struct {
 	Where         event.ColumnValues
 	OnSent        event.ColumnValues
 	Cascade       string // "refuse" or "allow": whether deleting an outbox row may delete other rows
+	SharesTopics  bool   // a new outbox may publish to topics of other outboxes
 }
 
 // Route sends the events it matches to a topic; the first match decides.

@@ -99,6 +99,8 @@ func (d *decoder) decode(path string, n *node, v reflect.Value) {
 	case reflect.Int:
 		example := strconv.FormatInt(max(v.Int(), 1), 10) // The ranges differ widely, and each includes its key's default.
 		d.text(path, n, parseInto(v.Addr().Interface().(*int), "a whole number", example, strconv.Atoi))
+	case reflect.Bool:
+		d.text(path, n, parseInto(v.Addr().Interface().(*bool), "true or false", "true", strconv.ParseBool))
 	case reflect.Float64:
 		d.text(path, n, parseInto(v.Addr().Interface().(*float64), "a number", "0.2", readFloat))
 	default:

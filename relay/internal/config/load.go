@@ -98,6 +98,7 @@ func Load(o Options) (*Loaded, error) {
 
 // sources is what all outboxes of a configuration are built from, besides their keys.
 type sources struct {
+	listNames *[]string // It is complete once the list is loaded.
 	Options
 	env *environment
 }
@@ -143,6 +144,7 @@ func (s sources) decode(root *node, v variant) (*Loaded, *decoder) {
 	}
 	l.pollIntervalSet, l.lanesSet = l.Origin("relay.poll_interval").given(), l.Origin("relay.lanes").given()
 	l.batchSet, l.partitionerSet = l.Origin("relay.batch").given(), l.Origin("record.partitioner").given()
+	l.listNames = s.listNames
 	l.readPrefix()
 	l.Notices = append(l.Notices, d.notices...)
 	l.preferURL()

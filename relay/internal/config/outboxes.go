@@ -93,6 +93,7 @@ func (s sources) loadOutboxes(shared, list *node, before Problems) (*Loaded, Pro
 		return l, append(problems, bad)
 	}
 	var accepted unique.Set
+	s.listNames = new([]string)
 	l.Notices, l.Origins[outboxesKey] = nil, list.origin // the entries repeat the notices
 	for i, item := range list.items {
 		e, found := s.loadEntry(shared, item, before)
@@ -106,6 +107,7 @@ func (s sources) loadOutboxes(shared, list *node, before Problems) (*Loaded, Pro
 			}
 		}
 		if len(found) == 0 {
+			*s.listNames = append(*s.listNames, e.namePattern())
 			found = e.lostProtection(&l.Config)
 		}
 		problems = append(problems, placeInEntry(found, path, item.origin)...)

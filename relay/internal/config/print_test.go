@@ -106,6 +106,7 @@ func TestLoaded_YAMLLoads(t *testing.T) {
 			r := &c.Record // appending nothing to nil gives nil
 			r.Headers.Omit, r.Value.Fields = append([]string(nil), r.Headers.Omit...), append([]config.ValueField(nil), r.Value.Fields...)
 			r.RenameTopics = append([]config.Rename(nil), r.RenameTopics...)
+			c.Protect.Removed = append([]string(nil), c.Protect.Removed...)
 			if len(c.Protect.Rules) == 0 {
 				c.Protect.Rules = nil
 			}

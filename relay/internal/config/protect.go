@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 
 	"github.com/postrider/postrider/payload/protect"
@@ -16,6 +15,8 @@ type Protect struct {
 	EncryptionKeyFile string
 	HashKeyFile       string
 	Rules             []protect.Rule
+	// Removed lists fields that the rules no longer protect. Config.FieldRules parses it.
+	Removed []string
 	// Shared is "add" or "replace": what an entry's rules and denied headers do to the shared ones. Empty replaces too.
 	Shared string
 }
@@ -29,13 +30,14 @@ func rulesNotLoaded(*event.Event) ([]byte, *event.Failure) {
 // every action, as config print does.
 func (d *decoder) checkKeep(path string, n *node, rule *protect.Rule) {
 	keep := n.get("keep")
-	printed := len(n.fields) == reflect.TypeFor[protect.Rule]().NumField()
+	printed := !slices.ContainsFunc([]string{"drop", "mask", "hash", "encrypt"}, func(action string) bool { return n.get(action) == nil })
 	if keep != nil && len(rule.Keep) == 0 && !printed {
 		d.add(keep, path+".keep", "lists no fields", "list the fields to publish\nto publish all fields, remove keep\nto publish none, use drop: [\"*\"]")
 	}
 }
 
 func (c *checker) fieldRules() {
+	c.removedFields()
 	copies := c.payloadCopies()
 	for i, r := range c.Protect.Rules {
 		path := fmt.Sprintf("protect.rules[%d]", i)

@@ -33,6 +33,7 @@ var docs = map[string]string{
 	"outbox.where":             "Relay only the rows with these values, such as {tenant: [eu, us], deleted_at: null}.",
 	"outbox.on_sent":           "Further columns to set when a row is marked as sent, such as {expires_at: now + 24h}.",
 	"outbox.schedule_margin":   "In a mapped table, an event that is due more than this long after it was written is ordered by its due time. Any other holds its key.\nnever: the table has no schedules, so every event keeps its place.",
+	"outbox.shares_topics":     "Lets a new outbox publish to a topic that another outbox writes to, as shards do. The entries of one outboxes list need not set it.",
 	"outbox.cascade":           "refuse: delete no outbox row if a foreign key or trigger would delete other rows with it. allow: delete those too.",
 
 	"routes": "Topics for events whose row has none. The first matching route applies. For example:\n" +
@@ -87,6 +88,7 @@ var docs = map[string]string{
 	"protect.encryption_key_file":            "Keys for encrypt rules, from postrider keys create.",
 	"protect.hash_key_file":                  "Key for hash rules, from postrider keys create --hash.",
 	"protect.shared":                         "Under outboxes: add or replace. Whether an entry's protect.rules and record.headers.deny add to the shared ones. Required if an entry would lose one.",
+	"protect.removed":                        "Fields that earlier rules protected, and that may now be published in clear, such as OrderCreated$.card.number. Without a type, a path applies to all.",
 	"protect.rules":                          "JSON paths to keep, drop, mask, hash or encrypt, per event type (\"*\" for all). For example:\n  - {event_type: OrderCreated, encrypt: [card.number], drop: [\"items[*].note\"]}",
 	"relay":                                  "Polling, publishing and retries.",
 	"relay.name":                             "This instance's name in locks and logs. Empty: the host name.",

@@ -49,6 +49,7 @@ outbox:
   where: {}                                       # default
   on_sent: {}                                     # preset article-mysql
   cascade: refuse                                 # default
+  shares_topics: false                            # default
 routes:                                           # f.yaml:17:3
   - {match: {aggregate_type: Order}, topic: orders}
   - {match: {event_type: UserDeleted}, topic: "users-${event_type}", key: "${aggregate_id}", partition: 0}
@@ -101,6 +102,7 @@ protect:
   encryption_key_file: ""                         # default
   hash_key_file: ""                               # default
   rules: []                                       # default
+  removed: []                                     # default
   #shared: ""                                     # default
 relay:
   #name: host-1                                   # default

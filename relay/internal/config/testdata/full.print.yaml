@@ -49,6 +49,7 @@ outbox:
   where: {}
   on_sent: {}
   cascade: refuse
+  shares_topics: false
 routes:
   - {match: {aggregate_type: Order}, topic: orders}
   - {match: {event_type: UserDeleted}, topic: "users-${event_type}", key: "${aggregate_id}", partition: 0}
@@ -101,6 +102,7 @@ protect:
   encryption_key_file: ""
   hash_key_file: ""
   rules: []
+  removed: []
   #shared: ""
 relay:
   #name: host-1

@@ -77,6 +77,8 @@ outbox:
   #on_sent: {}
   # refuse: delete no outbox row if a foreign key or trigger would delete other rows with it. allow: delete those too.
   #cascade: refuse
+  # Lets a new outbox publish to a topic that another outbox writes to, as shards do. The entries of one outboxes list need not set it.
+  #shares_topics: false
 
 # Topics for events whose row has none. The first matching route applies. For example:
 #   - {match: {aggregate_type: Order}, topic: orders}
@@ -189,6 +191,8 @@ protect:
   # JSON paths to keep, drop, mask, hash or encrypt, per event type ("*" for all). For example:
   #   - {event_type: OrderCreated, encrypt: [card.number], drop: ["items[*].note"]}
   #rules: []
+  # Fields that earlier rules protected, and that may now be published in clear, such as OrderCreated$.card.number. Without a type, a path applies to all.
+  #removed: []
   # Under outboxes: add or replace. Whether an entry's protect.rules and record.headers.deny add to the shared ones. Required if an entry would lose one.
   #shared: ""
 
