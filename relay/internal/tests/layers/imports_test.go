@@ -45,6 +45,7 @@ var mayImport = map[string][]string{
 	library + "/internal/replaytime":   {},
 	library + "/internal/typename":     {},
 	library + "/internal/wrapper":      {library + "/internal/jsonpath"},
+	library + "/internal/similar":      {},
 	library + "/internal/smallfile":    {},
 	library + "/internal/sqlitebusy":   {},
 	library + "/outbox":                {library + "/internal/followup", library + "/internal/eventtype", library + "/internal/parkedname", library + "/internal/pgerror", library + "/internal/sqlitebusy"},
@@ -68,10 +69,10 @@ var mayImport = map[string][]string{
 	library + "/inbox/observe":               {library + "/inbox/consumer"},
 	library + "/internal/shellquote":         {},
 
-	payload + "/protect":             {library + "/internal/jsonpath", library + "/internal/smallfile", payload + "/internal/keyfile", library + "/internal/wrapper", library + "/internal/typename"},
+	payload + "/protect":             {library + "/internal/jsonpath", library + "/internal/similar", library + "/internal/smallfile", payload + "/internal/keyfile", library + "/internal/wrapper", library + "/internal/typename"},
 	payload + "/catalog":             {library + "/internal/jsonpath", payload + "/internal/schemadir", payload + "/internal/schemadiff", library + "/internal/typename"},
 	payload + "/internal/keyfile":    {library + "/internal/smallfile"},
-	payload + "/internal/schemadir":  {library + "/internal/diagnosis", library + "/internal/smallfile"},
+	payload + "/internal/schemadir":  {library + "/internal/diagnosis", library + "/internal/similar", library + "/internal/smallfile"},
 	payload + "/internal/schemadiff": {library + "/internal/jsonpath", payload + "/internal/schemadir"},
 }
 
