@@ -127,7 +127,7 @@ func TestApply_SelectsRulesByTypeAsMeant(t *testing.T) {
 		rule, event string
 		applies     bool
 	}{
-		{"OrderPaid", "orderPaid", true}, {"OrderPaid", "OrderPaid   ", true}, {"OrderPaid", "OrderPaidV2", false},
+		{"OrderPaid", "orderPaid", true}, {"OrderPaid", "OrderPaid   ", true}, {"OrderPaid", "OrderPaidOut", false},
 		{"OrderCreated, OrderPaid", "OrderPaid", true}, {"Created|Paid", "Created", true}, {"Created;Paid", "Paid", true},
 		{"OrderCreated OrderPaid", "OrderPaid", true}, {"Created，Paid", "Paid", true}, {`["Created", 'Paid']`, "Paid", true},
 		{"Shop.Paid, Shop, Version=1.0", "Shop.Paid, Shop, Version=1.0", true}, {"Order Paid", "Order", false},

@@ -3,6 +3,7 @@ package protect
 import (
 	"encoding/hex"
 	"fmt"
+	"slices"
 
 	"github.com/postrider/postrider/internal/jsonpath"
 )
@@ -12,6 +13,10 @@ type rewriter struct {
 	*Protector
 	eventID string
 	in, out []byte
+
+	// applied has the first paths that have selected a value, which spares them the search for near misses.
+	applied  [16]*jsonpath.Step
+	distinct int
 }
 
 func (w *rewriter) take(n int) (taken []byte) {
@@ -33,6 +38,10 @@ func skipSpace(text []byte) []byte {
 }
 
 func (w *rewriter) value(s scope) error {
+	if len(s.path) > 0 && w.distinct < len(w.applied) && !slices.Contains(w.applied[:w.distinct], &s.path[0]) {
+		w.applied[w.distinct] = &s.path[0]
+		w.distinct++
+	}
 	switch {
 	case len(w.out) > jsonpath.MaxBytes: // many short values can grow thirtyfold
 		return fmt.Errorf("protected payload exceeds the limit of %d MiB", jsonpath.MaxBytes>>20)

@@ -14,6 +14,11 @@ import (
 //
 // All rules that match an event apply. If several actions select one field, the first of Drop, Mask,
 // Hash and Encrypt wins. Missing fields are ignored, and null stays null unless it is removed.
+//
+// Unless Exact is set, a near miss is an error: a path that matches nothing while a field with a similar path is left
+// in clear, or a type without rules whose name is similar and whose payload has one of the fields. Similar names
+// differ in separators, or by one typing error if they have five letters or more. A similar path may also have
+// another parent, and a similar type a version suffix.
 type Rule struct {
 	EventType string   // a type, several separated by commas, or "*" for every type
 	Keep      []string // if not empty, all other fields are removed, including those listed below
@@ -45,7 +50,7 @@ func (r Rule) compile() ([]selector, error) {
 			if len(path) == 0 && action(a) == drop {
 				return nil, errors.New("cannot drop the whole payload; use $.* to drop every field")
 			}
-			selectors = append(selectors, selector{path: path, action: action(a)})
+			selectors = append(selectors, selector{path: path, action: action(a), exact: r.Exact})
 		}
 	}
 	if len(selectors) == 0 {

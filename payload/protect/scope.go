@@ -21,6 +21,7 @@ const (
 type selector struct {
 	path   jsonpath.Path
 	action action
+	exact  bool
 }
 
 func (s selector) keeps() bool { return s.action == keep }
@@ -37,7 +38,7 @@ type scope struct {
 const noIndex = -1
 
 func rootScope(selectors []selector) scope {
-	return newScope(selectors, 0, slices.ContainsFunc(selectors, selector.keeps))
+	return newScope(slices.Clone(selectors), 0, slices.ContainsFunc(selectors, selector.keeps))
 }
 
 // newScope takes ownership of matches, the selectors whose first depth steps lead to the value.

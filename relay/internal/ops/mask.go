@@ -31,15 +31,31 @@ func MaskPayload(cfg *config.Config, e *event.Event) ([]byte, error) {
 		together = 1
 	}
 	for group := range slices.Chunk(rules, together) {
-		p, err := protect.New(protect.Options{Rules: group})
-		if err != nil {
-			return nil, err
-		}
-		if payload, err = p.Apply(e.ID, e.Type, payload); err != nil {
+		var err error
+		if payload, err = mask(group, e, payload); err != nil {
 			return nil, err
 		}
 	}
 	return payload, nil
+}
+
+// maxNearMisses bounds the passes over a payload. One with more near misses is not shown.
+const maxNearMisses = 16
+
+// mask also masks the fields that the rules nearly name, for which a relay rejects the event.
+func mask(rules []protect.Rule, e *event.Event, payload []byte) ([]byte, error) {
+	for misses := 0; ; misses++ {
+		p, err := protect.New(protect.Options{Rules: rules})
+		if err != nil {
+			return nil, err
+		}
+		masked, err := p.Apply(e.ID, e.Type, payload)
+		var miss interface{ Field() string }
+		if !errors.As(err, &miss) || misses == maxNearMisses {
+			return masked, err
+		}
+		rules = append(slices.Clip(rules), protect.Rule{EventType: "*", Mask: []string{miss.Field()}, Exact: true})
+	}
 }
 
 // MaskDeadLetter is MaskPayload for a dead-letter record. If rules apply, the result has no envelope. A record does not
@@ -95,7 +111,7 @@ func displayRules(cfg *config.Config, eventType string) (rules []protect.Rule) {
 		if eventType == "" {
 			r.EventType = "*"
 		}
-		rules = append(rules, protect.Rule{EventType: r.EventType, Keep: r.Keep, Mask: slices.Concat(r.Drop, r.Mask, r.Hash, r.Encrypt)})
+		rules = append(rules, protect.Rule{EventType: r.EventType, Keep: r.Keep, Mask: slices.Concat(r.Drop, r.Mask, r.Hash, r.Encrypt), Exact: r.Exact})
 	}
 	if p, err := protect.New(protect.Options{Rules: rules}); err == nil && eventType != "" && !p.Covers(eventType, "$") {
 		return nil

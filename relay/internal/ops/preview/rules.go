@@ -29,7 +29,7 @@ func newRuleUse(rule protect.Rule) *ruleUse {
 	}
 	for _, path := range slices.Concat(rule.Keep, rule.Drop, rule.Mask, rule.Hash, rule.Encrypt) {
 		// This fails only for $, which every payload has.
-		if p, err := protect.New(protect.Options{Rules: []protect.Rule{{EventType: "*", Drop: []string{path}}}}); err == nil {
+		if p, err := protect.New(protect.Options{Rules: []protect.Rule{{EventType: "*", Drop: []string{path}, Exact: true}}}); err == nil {
 			u.unmatched[path] = p
 		}
 	}
