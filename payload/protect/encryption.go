@@ -36,10 +36,27 @@ func (k *EncryptionKeys) decryptValue(eventID string, encoded []byte) ([]byte, e
 	if err == nil {
 		return jsonpath.Read(plain)
 	}
+	if plain, ok := k.decryptUnderOtherPrefix(eventID, ciphertext); ok {
+		return jsonpath.Read(plain)
+	}
 	if id := binary.BigEndian.Uint32(ciphertext[1:]); !k.enabled[id] {
 		return nil, fmt.Errorf("key %d is missing or disabled; deploy the current key file", id)
 	}
 	return nil, ErrOtherEvent
+}
+
+// decryptUnderOtherPrefix reads what a key encrypted before its outputPrefixType was set to TINK, which earlier releases
+// did not require. RAW has no prefix, and CRUNCHY and LEGACY start theirs with 0.
+func (k *EncryptionKeys) decryptUnderOtherPrefix(eventID string, ciphertext []byte) (plain []byte, ok bool) {
+	for id := range k.enabled {
+		prefix := binary.BigEndian.AppendUint32([]byte{cryptofmt.LegacyStartByte}, id)
+		body := bytes.TrimPrefix(ciphertext, prefix)
+		prefix[0] = cryptofmt.TinkStartByte
+		if plain, err := k.cipher.DecryptDeterministically(append(prefix, body...), []byte(eventID)); err == nil {
+			return plain, true
+		}
+	}
+	return nil, false
 }
 
 // cutEncrypted splits off the encrypted value at the start of text. JSON columns may have added spaces.

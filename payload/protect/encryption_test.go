@@ -91,7 +91,7 @@ func TestKeys_RejectWrongFiles(t *testing.T) {
 	require.ErrorContains(t, err, "expected HMAC_SHA256_PRF")
 	for _, text := range []string{"", "{}", "secret", `{"key":[{}]}`} {
 		_, err = protect.ParseEncryptionKeys([]byte(text))
-		require.ErrorContains(t, err, "not a cleartext Tink")
+		require.Error(t, err)
 		require.NotContains(t, err.Error(), "secret")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/tink-crypto/tink-go/v2/daead"
 	"github.com/tink-crypto/tink-go/v2/insecurecleartextkeyset"
@@ -40,6 +41,16 @@ func (k Kind) matches(handle *keyset.Handle) bool {
 	return true
 }
 
+func (k Kind) works(handle *keyset.Handle) bool {
+	var err error
+	if k == Hash {
+		_, err = prf.NewPRFSet(handle)
+	} else {
+		_, err = daead.New(handle)
+	}
+	return err == nil
+}
+
 // Key describes a key without its secret.
 type Key struct {
 	ID               uint32
@@ -56,9 +67,20 @@ func Parse(data []byte, kind Kind) (*keyset.Handle, error) {
 }
 
 func parse(data []byte) (*keyset.Handle, error) {
-	handle, err := insecurecleartextkeyset.Read(keyset.NewJSONReader(smallfile.Text(bytes.NewReader(data))))
+	text, err := io.ReadAll(smallfile.Text(bytes.NewReader(data)))
+	if err != nil {
+		return nil, err
+	}
+	set, err := keyset.NewJSONReader(bytes.NewReader(text)).Read()
+	if err != nil {
+		return nil, unreadable(text, err)
+	}
+	if err := checkKeyset(set); err != nil {
+		return nil, err
+	}
+	handle, err := insecurecleartextkeyset.Read(&keyset.MemReaderWriter{Keyset: set})
 	if err != nil { // not wrapped, because it could quote key material
-		return nil, errors.New("not a cleartext Tink JSON keyset with an enabled primary key; restore it, or, for a first key, run postrider keys create")
+		return nil, errors.New("a key that is not enabled is damaged; restore the file, or remove that key")
 	}
 	return handle, nil
 }

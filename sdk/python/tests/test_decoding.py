@@ -278,5 +278,5 @@ def test_a_key_file_is_read_as_it_was_saved_and_others_are_refused(tmp_path):
         assert receive(Order, case["value"], key_file=str(file)).payload.sku == case["gets"]["sku"]
     for text in (KEYS.with_name("hash.json").read_text(), "", "[]", KEYS.read_text().replace("ENABLED", "DISABLED")):
         file.write_text(text)
-        with pytest.raises(ValueError, match=re.escape(f"{file} has no encryption key")):
+        with pytest.raises(ValueError, match=re.escape(f"key file {file}: ")):
             Reader(file)

@@ -1,14 +1,13 @@
 """Decrypts the fields that the relay's rules have encrypted. docs/reference/payloads.md has the format."""
 
 import base64
-import json
 import re
 from collections.abc import Sequence
 from importlib.util import find_spec
 from os import PathLike
-from pathlib import Path
 
 from ._errors import RejectedError
+from ._key_file import read_keys
 from ._wrappers import text_of
 
 MARKER = b"$encrypted"
@@ -18,7 +17,6 @@ STRING_FIELD = re.compile(r'\{"\$encrypted":"([^"\\]*)"\}')
 _STRING = rb'"(?:[^"\\]++|\\.)*+"?'
 # This is an encrypted field, or any string, with the colon that would make it a member's name.
 _TOKEN = re.compile(rb'\{\s*"\$encrypted"\s*:\s*(%s)\s*\}|(%s)(\s*:)?' % (_STRING, _STRING), re.DOTALL)
-_KEY_BYTES = 64
 
 
 class Keys:
@@ -27,17 +25,7 @@ class Keys:
     def __init__(self, file: str | PathLike[str]) -> None:
         if not find_spec("cryptography"):
             raise ImportError("key_file needs cryptography; install it, or this package with its extra [encryption]")
-        try:
-            keys = json.loads(Path(file).read_bytes())["key"]
-            self._keys = {
-                b"\1" + key["keyId"].to_bytes(4, "big"): _secret(key["keyData"])
-                for key in keys
-                if key["status"] == "ENABLED"
-            }
-        except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError):
-            self._keys = {}  # The error could quote a key.
-        if not self._keys:
-            raise ValueError(f"{file} has no encryption key; pass the relay's protect.encryption_key_file")
+        self._keys = read_keys(file)
 
     def decrypt(self, document: bytes, event_ids: Sequence[str], *, framed: bool) -> bytes:
         """Without a schema registry's frame, a string that fails to decrypt may be text that an end user typed."""
@@ -74,11 +62,3 @@ class Keys:
             except InvalidTag:
                 continue
         raise RejectedError("undecodable", "a field was altered or was encrypted for another event id")
-
-
-def _secret(data: dict[str, str]) -> bytes:
-    """The value is a protobuf message, whose last field is the key."""
-    value = base64.b64decode(data["value"])
-    if not data["typeUrl"].endswith(".AesSivKey") or value[-_KEY_BYTES - 2 : -_KEY_BYTES] != b"\x12\x40":
-        raise ValueError
-    return value[-_KEY_BYTES:]

@@ -3,18 +3,14 @@ package io.github.postrider.spring;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.Base64;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.regex.MatchResult;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import org.springframework.boot.io.ApplicationResourceLoader;
-import org.springframework.util.Assert;
 
 /** Decrypts the fields that the relay's rules have encrypted. docs/reference/payloads.md has the format. */
 final class Keys {
@@ -27,41 +23,14 @@ final class Keys {
     private static final Pattern TOKEN = Pattern.compile(
             "\\{\\s*\"\\$encrypted\"\\s*:\\s*(" + STRING + ")\\s*}|(" + STRING + ")(\\s*:)?", Pattern.DOTALL);
     private static final int PREFIX_BYTES = 5;
-    private static final int KEY_BYTES = 64;
 
-    private final Map<Integer, AesSiv> enabled = new HashMap<>();
+    private final Map<Integer, AesSiv> enabled;
     private final Json json;
 
     /** Reads a Tink keyset. */
     Keys(String file, Json json) {
         this.json = json;
-        byte[] content;
-        try {
-            content = ApplicationResourceLoader.get().getResource(file).getContentAsByteArray();
-        } catch (IOException e) {
-            throw new IllegalStateException("cannot read postrider.key-file; name the relay's key file", e);
-        }
-        try {
-            for (Object key : (List<?>) ((Map<?, ?>) json.tree(content)).get("key")) {
-                add((Map<?, ?>) key);
-            }
-        } catch (RuntimeException e) {
-            enabled.clear(); // The exception could quote a key.
-        }
-        Assert.state(!enabled.isEmpty(),
-                "postrider.key-file has no encryption key; name the relay's protect.encryption_key_file");
-    }
-
-    /** The value is a protobuf message, whose last field is the key. */
-    private void add(Map<?, ?> key) {
-        if (key.get("status").equals("ENABLED")) {
-            var data = (Map<?, ?>) key.get("keyData");
-            byte[] value = Base64.getDecoder().decode((String) data.get("value"));
-            int start = value.length - KEY_BYTES;
-            Assert.state(((String) data.get("typeUrl")).endsWith(".AesSivKey") && value[start - 1] == KEY_BYTES, "");
-            enabled.put(((Number) key.get("keyId")).intValue(),
-                    new AesSiv(Arrays.copyOfRange(value, start, value.length)));
-        }
+        enabled = new KeyFile(file).read(json);
     }
 
     static boolean isMarked(byte[] document) {

@@ -25,6 +25,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Random;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.junit.jupiter.api.AfterAll;
@@ -248,10 +249,29 @@ class PayloadCasesTest {
                 keys.replace("ENABLED", "DISABLED"), keys.substring(0, 200))) {
             Files.writeString(file, other);
             assertThatIllegalStateException().isThrownBy(() -> handlers.useKeys(file.toString()))
-                    .withMessageContaining("has no encryption key").withNoCause();
+                    .withMessageContaining("postrider.key-file " + file).withNoCause();
         }
         assertThatIllegalStateException().isThrownBy(() -> handlers.useKeys("missing.json"))
                 .withMessageContaining("cannot read postrider.key-file");
+    }
+
+    @Test
+    void saysWhatIsWrongWithAKeyFileAndWhere(@TempDir Path directory) throws Exception {
+        var handlers = context.getBean(Groups.class).topLevel();
+        String good = Files.readString(Path.of(KEYS));
+        var cases = (Map<?, ?>) new Json(context).tree(Files.readAllBytes(Path.of("../key-file-cases.json")));
+        for (Object each : (List<?>) cases.get("cases")) {
+            var given = (Map<?, ?>) each;
+            String text = given.get("replace") instanceof String part
+                    ? good.replaceFirst(Pattern.quote(part), (String) given.get("with")) : (String) given.get("text");
+            String file = Files.writeString(directory.resolve("keys.json"), text).toString();
+            if (given.get("says") instanceof String says) {
+                assertThatIllegalStateException().as(says).isThrownBy(() -> handlers.useKeys(file))
+                        .withMessageContaining(says).withMessageNotContaining("AQIDBAUG").withNoCause();
+            } else {
+                handlers.useKeys(file);
+            }
+        }
     }
 
     @Test
