@@ -34,6 +34,15 @@ func (s *Schemas) Files() map[string]string {
 	return files
 }
 
+// Misspellings returns a sentence for each keyword that is ignored, but is close to a real one, such as "requried".
+func (s *Schemas) Misspellings() (found []string) {
+	for _, schema := range s.all() {
+		found = append(found, schema.Misspellings...)
+	}
+	slices.Sort(found)
+	return slices.Compact(found)
+}
+
 func (s *Schemas) all() map[string]*schemadir.Schema {
 	if s == nil {
 		return nil

@@ -29,6 +29,8 @@ type Schema struct {
 	File  string
 	Root  *jsonschema.Schema
 	Nodes []*jsonschema.Schema // Root and every subschema that it can reach
+
+	Misspellings []string // a sentence for each ignored keyword that is close to a real one
 }
 
 // ErrEmpty reports a directory without JSON files at any depth.
@@ -46,7 +48,7 @@ func Load(dir string) (map[string]*Schema, error) {
 
 // LoadFS returns the schemas by event type. The error has one line per broken file.
 func LoadFS(fsys fs.FS) (map[string]*Schema, error) {
-	docs := &documents{files: map[string]any{}, patterns: patterns{compiled: map[string]*regexp.Regexp{}}}
+	docs := &documents{files: map[string]any{}, meant: map[string]string{}, patterns: patterns{compiled: map[string]*regexp.Regexp{}}}
 	defer func() { *docs = documents{} }() // the schemas keep a reference to it
 	if err := errors.Join(docs.read(fsys, ".", nil), errors.Join(docs.broken...)); err != nil {
 		return nil, err
@@ -97,6 +99,7 @@ type documents struct {
 	byID     map[string]any
 	prefixes []string // against which paths are resolved
 	broken   []error
+	meant    map[string]string // caches meantKeyword
 
 	patterns       patterns
 	entries, bytes int  // read so far
@@ -154,9 +157,8 @@ func (d *documents) index() {
 	d.prefixes = slices.Compact(d.prefixes)
 }
 
-// Load implements jsonschema.URLLoader. It finds a file by its path, by its $id, or by its path relative to another
-// file's $id.
-func (d *documents) Load(address string) (any, error) {
+// find returns a file by its path, by its $id, or by its path relative to another file's $id.
+func (d *documents) find(address string) any {
 	doc := d.byID[address]
 	for i := 0; doc == nil && i < len(d.prefixes); i++ {
 		if rest, ok := strings.CutPrefix(address, d.prefixes[i]); ok {
@@ -165,6 +167,12 @@ func (d *documents) Load(address string) (any, error) {
 			}
 		}
 	}
+	return doc
+}
+
+// Load implements jsonschema.URLLoader.
+func (d *documents) Load(address string) (any, error) {
+	doc := d.find(address)
 	if doc == nil {
 		return nil, fs.ErrNotExist
 	}
@@ -217,5 +225,5 @@ func (d *documents) compile(file string) (*Schema, error) {
 	if err != nil {
 		return nil, errors.New(strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), base, "")), " "))
 	}
-	return &Schema{File: file, Root: root, Nodes: nodes}, checkReferences(nodes)
+	return &Schema{File: file, Root: root, Nodes: nodes, Misspellings: d.misspellings(nodes)}, checkReferences(nodes)
 }

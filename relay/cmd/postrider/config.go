@@ -133,7 +133,7 @@ func configValidate(c *cli) *cobra.Command {
 func (c *cli) fileProblems(loaded *config.Loaded) config.Problems {
 	outboxes, told := roster.Settings(loaded), map[string]bool{}
 	for _, l := range outboxes {
-		for _, notice := range kafkaNotices(l) {
+		for _, notice := range append(kafkaNotices(l), encoder.CatalogNotices(&l.Config)...) {
 			if !told[notice] {
 				told[notice] = true
 				c.talk("postrider: %s", notice)

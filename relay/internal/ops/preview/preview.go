@@ -41,6 +41,7 @@ type previewer struct {
 	topics  map[string]*Topic
 	blocked map[[sha256.Size]byte]blocker // hashed, because keys can be large
 	rules   []*ruleUse
+	types   map[string]bool
 }
 
 // blocker is what an event imposes on the later events of its key.
@@ -55,7 +56,7 @@ func Run(ctx context.Context, cfg *store.Target, o Options) (_ *Report, err erro
 	p := &previewer{
 		Options: o, cfg: cfg, router: cfg.Router(), maxBytes: cmp.Or(props.MaxRequestSize, recordsize.Max),
 		report: Report{Topics: []*Topic{}, Events: []Event{}, Rejected: []Event{}, Notes: []string{}},
-		topics: map[string]*Topic{}, blocked: map[[sha256.Size]byte]blocker{},
+		topics: map[string]*Topic{}, blocked: map[[sha256.Size]byte]blocker{}, types: map[string]bool{},
 	}
 	for _, rule := range cfg.Protect.Rules {
 		p.rules = append(p.rules, newRuleUse(rule))
@@ -78,6 +79,9 @@ func Run(ctx context.Context, cfg *store.Target, o Options) (_ *Report, err erro
 	if len(p.topics) > 0 {
 		p.noteUnusedRules()
 	}
+	if err := p.noteSchemas(); err != nil {
+		return nil, err
+	}
 	return &p.report, nil
 }
 
@@ -93,6 +97,7 @@ func (p *previewer) add(row *event.EventRow) {
 		return
 	}
 	p.matchRules(&row.Event)
+	p.types[row.Type] = true
 	e, failure := p.describe(&row.Event)
 	e.Outcome, e.Reason = p.outcome(row, failure)
 	p.report.Totals.add(e.Outcome)

@@ -82,3 +82,15 @@ func CatalogProblems(l *config.Loaded) (problems config.Problems) {
 	}
 	return problems
 }
+
+// CatalogNotices names the misspelled keywords of the schemas. CatalogProblems reports a catalog that does not load.
+func CatalogNotices(cfg *config.Config) (notices []string) {
+	if cfg.Catalog.Dir == "" {
+		return nil
+	}
+	schemas, _ := catalog.LoadSchemas(cfg.Catalog.Dir)
+	for _, misspelling := range schemas.Misspellings() {
+		notices = append(notices, "catalog.dir: "+misspelling)
+	}
+	return notices
+}
