@@ -90,11 +90,7 @@ func printInference(w io.Writer, result *infer.Result) error {
 	t := newTable(w)
 	t.header("KEY", "VALUE", "EVIDENCE")
 	for _, s := range result.Settings {
-		value := s.Text()
-		if s.Key == "record.headers.deny" { // the list would widen every row
-			value = "(see the file)"
-		}
-		t.row(s.Key, value, s.Evidence)
+		t.row(s.Key, s.Text(), s.Evidence)
 	}
 	if err := t.flush(); err != nil {
 		return err

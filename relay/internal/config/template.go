@@ -80,7 +80,7 @@ var docs = map[string]string{
 	"record.envelope":                        "none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.\neventuate: {headers, payload}, for Eventuate Tram consumers.",
 	"record.content_type":                    "Default content-type header.",
 	"record.headers":                         "",
-	"record.headers.deny":                    "Row headers that are not published. Case is ignored, and * and ? are wildcards.\nThey add to authorization, proxy-authorization, cookie, set-cookie, *password, *secret and *api-key.",
+	"record.headers.deny":                    "Row headers that are not published. Case is ignored, and * and ? are wildcards.\nThey add to the names of credentials, such as authorization, cookie, api_key and access_token.",
 	"record.headers.allow":                   "Whole names of row headers that are published although they are denied.",
 	"catalog":                                "",
 	"catalog.dir":                            "Directory of JSON Schemas named <event_type>.json. Events that do not match their schema become DEAD.",

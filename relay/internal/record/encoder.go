@@ -32,7 +32,7 @@ type Encoder struct {
 	ContentType string   // defaults to DefaultContentType
 
 	// DenyHeaders are row headers that are not published; case is ignored, and * and ? are wildcards. They add to
-	// authorization, proxy-authorization, cookie, set-cookie and names that end in password, secret or api-key.
+	// the names of credentials, such as authorization, cookie, api_key and access_token.
 	DenyHeaders []string
 	// AllowHeaders are whole names of row headers that are published although they are denied.
 	AllowHeaders []string

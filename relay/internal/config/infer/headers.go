@@ -42,5 +42,5 @@ func (in *inference) denyCredentials() {
 	for _, pattern := range credential.Patterns {
 		deny = append(deny, pattern)
 	}
-	in.set("record.headers.deny", deny, "keeps credentials out of Kafka")
+	in.set("record.headers.deny", deny, "these names may be credentials")
 }

@@ -48,22 +48,8 @@ outbox:
 
 record:
   headers:
-    # Headers that look like credentials are never published.
+    # Credentials such as authorization and api_key are never published. These names may be credentials too.
     deny: %s
-`, off, l.Topic, wrap(credential.YAML()))
+`, off, l.Topic, credential.YAML())
 	return b.String(), nil
-}
-
-// wrap breaks a flow sequence into lines that fit an editor.
-func wrap(sequence string) string {
-	const width, indent = 90, "\n      "
-	lines := []string{""}
-	for item := range strings.SplitAfterSeq(sequence, ",") {
-		if last := len(lines) - 1; len(lines[last])+len(item) <= width {
-			lines[last] += item
-		} else {
-			lines = append(lines, strings.TrimSpace(item))
-		}
-	}
-	return strings.Join(lines, indent)
 }

@@ -101,8 +101,8 @@ record:
   #content_type: application/json
   headers:
     # Row headers that are not published. Case is ignored, and * and ? are wildcards.
-    # They add to authorization, proxy-authorization, cookie, set-cookie, *password, *secret and *api-key.
-    deny: [authorization, "*-authorization", "*_authorization", cookie, "*-cookie", "*_cookie", cookies, "*token", "*secret", "*password", "*passwd", "*credential", "*credentials", "*jwt", "*bearer", "*auth", "*authentication", "*api-key", "*api_key", "*apikey", "*access-key", "*access_key", "*accesskey", "*secret-key", "*secret_key", "*secretkey", "*private-key", "*private_key", "*privatekey"]
+    # They add to the names of credentials, such as authorization, cookie, api_key and access_token.
+    deny: ["*token", "*auth", "*authentication"]
     # Whole names of row headers that are published although they are denied.
     #allow: []
     # Headers added to every record, such as [{name: eventType, value: "${event_type}"}, {name: tenant, column: tenant_id}].

@@ -1,7 +1,6 @@
 package hooks
 
 import (
-	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -15,14 +14,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
-// Header names come from rows, so the number of names that are logged in an interval is limited too.
-const (
-	credentialWarnInterval = time.Hour
-	credentialWarnNames    = 20
-)
+const warnInterval = time.Hour
 
-// Headers reports credential-like headers when their event is sent or dead, so retries do not count.
-// It also reports an empty event_id header, and the headers that a CloudEvents profile drops.
+// Headers counts credential headers when their event is sent or dead, so retries do not count.
+// It reports an empty event_id header, and the headers that a CloudEvents profile drops.
 type Headers struct {
 	Record  config.Record
 	Metrics *metrics.Metrics
@@ -58,15 +53,9 @@ func (c *Headers) inspect(e *event.Event) {
 		if !credential.Is(h.Name) {
 			continue
 		}
-		denied := credential.Withheld(deny, allow, h.Name)
-		if !credential.Allowed(allow, h.Name) && c.shouldWarn(h.Name) {
-			message := "header looks like a credential; stop writing it, or add it to record.headers.deny to keep it out of Kafka"
-			if denied {
-				message = "header looks like a credential; it is not published, but the application writes it to the outbox table"
-			}
-			c.Log.Warn(message, "header", fmt.Sprintf("%.64s", h.Name), "event_id", e.ID, "aggregate_id", e.AggregateID, "event_type", e.Type)
+		if denied := credential.Withheld(deny, allow, h.Name); denied || credential.Unmistakable(h.Name) {
+			c.Metrics.CredentialHeader(denied)
 		}
-		c.Metrics.CredentialHeader(denied)
 	}
 }
 
@@ -74,10 +63,10 @@ func (c *Headers) shouldWarn(name string) bool {
 	name = strings.ToLower(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.since) >= credentialWarnInterval {
+	if time.Since(c.since) >= warnInterval {
 		c.warned, c.since = map[string]bool{}, time.Now()
 	}
-	if c.warned[name] || len(c.warned) == credentialWarnNames {
+	if c.warned[name] {
 		return false
 	}
 	c.warned[strings.Clone(name)] = true

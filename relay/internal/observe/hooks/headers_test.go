@@ -1,7 +1,6 @@
 package hooks
 
 import (
-	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -17,16 +16,16 @@ import (
 	"github.com/postrider/postrider/relay/internal/record"
 )
 
-func TestCredentialWarningsAreRateLimited(t *testing.T) {
+func TestHeaderWarningsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		hooks := &Headers{Metrics: metrics.New("", "", condition.NewTracker().Get), Log: slog.New(slog.NewTextHandler(&log, nil))}
+		hooks := &Headers{Metrics: metrics.New("", "", condition.NewTracker().Get), Log: slog.New(slog.NewTextHandler(&log, nil)), Record: config.Record{Profile: record.ProfileCloudEventsBinary}}
 		for interval := 1; interval <= 2; interval++ {
-			for i := range 100 {
-				hooks.Failed(&event.Event{Headers: []event.Header{{Name: fmt.Sprint(i, "-token")}}}, &event.Failure{}, event.StateDead)
+			for range 100 {
+				hooks.Failed(&event.Event{ID: "7", Headers: []event.Header{{Name: "ce_id", Value: []byte("8")}}}, &event.Failure{}, event.StateDead)
 			}
-			require.Equal(t, interval*credentialWarnNames, strings.Count(log.String(), "\n"))
-			time.Sleep(credentialWarnInterval)
+			require.Equal(t, interval, strings.Count(log.String(), "\n"))
+			time.Sleep(warnInterval)
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
-func TestCredentialHeaders_AreReportedByName(t *testing.T) {
+func TestCredentialHeaders_AreWithheldAndCounted(t *testing.T) {
 	t.Parallel()
 	for _, mode := range tier.Pick([]string{"claim: single"}, []string{"claim: single", "claim: rows", "claim: lanes", "source: tail", "source: tail, after_send: leave, snapshot: initial"}) {
 		t.Run(mode, func(t *testing.T) {
@@ -21,20 +21,21 @@ func TestCredentialHeaders_AreReportedByName(t *testing.T) {
 			r := newRig(t, onPostgres)
 			r.dropSlotsAtEnd()
 			r.ownTable()
-			r.set("record.headers.deny", `["*token"]`)
+			r.set("record.headers.allow", "[x-jwt]")
 			p := r.start("run", "--set", "relay={"+mode+"}")
 			for i := range 3 {
 				r.exec(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, headers)
-					VALUES ($1, 'Order', 'k', 'Paid', '{"Authorization": "SECRET", "X-Auth-Token": "SECRET", "X-Jwt": "SECRET", "tenant": "north"}')`, fmt.Sprint("e", i))
+					VALUES ($1, 'Order', 'k', 'Paid', '{"Authorization": "SECRET", "X-Auth-Token": "SECRET", "X-Jwt": "SECRET", "x-page-token": "north"}')`, fmt.Sprint("e", i))
 				p.awaitMetric(fmt.Sprint("outbox_publish_success_total ", i+1))
 			}
 			p.awaitMetric(`outbox_credential_headers_total\{denied="true"\} 6`)
 			p.awaitMetric(`outbox_credential_headers_total\{denied="false"\} 3`)
 			require.Zero(t, p.stop())
-			require.Equal(t, 1, strings.Count(p.stderr.String(), "Authorization"))
+			require.NotContains(t, p.stderr.String(), "x-page-token")
 			require.NotContains(t, p.stderr.String(), "SECRET")
 			record := r.records()[0]
 			require.Equal(t, "SECRET", header(record, "X-Jwt"))
+			require.Equal(t, "north", header(record, "x-page-token"))
 			require.Empty(t, header(record, "Authorization"))
 			require.Empty(t, header(record, "X-Auth-Token"))
 		})

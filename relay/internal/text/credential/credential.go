@@ -7,38 +7,12 @@ import (
 	"unicode/utf8"
 )
 
-// Patterns serve both detection and the deny list that config init writes. Each ends in a lowercase letter.
-var Patterns = []string{
-	"authorization", "*-authorization", "*_authorization", "cookie", "*-cookie", "*_cookie", "cookies",
-	"*token", "*secret", "*password", "*passwd", "*credential", "*credentials", "*jwt", "*bearer", "*auth", "*authentication",
-	"*api-key", "*api_key", "*apikey", "*access-key", "*access_key", "*accesskey",
-	"*secret-key", "*secret_key", "*secretkey", "*private-key", "*private_key", "*privatekey",
-}
+// Patterns are the names that only suggest a credential, since they also match such names as page-token. They are
+// published unless a deny list has them, as the one that config init writes does.
+var Patterns = []string{"*token", "*auth", "*authentication"}
 
-var recognized = indexByLastLetter(Patterns)
-
-// byLastLetter keeps matching cheap: it runs for every header of every event.
-type byLastLetter [32][]string
-
-func indexByLastLetter(patterns []string) *byLastLetter {
-	var index byLastLetter
-	for _, p := range patterns {
-		i := lastLetter(p)
-		index[i] = append(index[i], p)
-	}
-	return &index
-}
-
-func (index *byLastLetter) match(name string) bool {
-	name = strings.TrimSpace(name)
-	return name != "" && Match(index[lastLetter(name)], name)
-}
-
-// lastLetter is the same for both cases of an ASCII letter.
-func lastLetter(s string) byte { return s[len(s)-1] % 32 }
-
-// Is reports whether a header's name matches Patterns.
-func Is(name string) bool { return recognized.match(name) }
+// Is reports whether a header may be a credential.
+func Is(name string) bool { return Unmistakable(name) || Match(Patterns, name) }
 
 // Match reports whether a name matches any pattern, ignoring case and spaces around the name. In a pattern, * stands
 // for any text and ? for any character.
@@ -93,9 +67,7 @@ func Display(deny []string, name string, value []byte) string {
 func YAML() string {
 	items := make([]string, len(Patterns))
 	for i, p := range Patterns {
-		if items[i] = p; p[0] == '*' {
-			items[i] = strconv.Quote(p)
-		}
+		items[i] = strconv.Quote(p)
 	}
 	return "[" + strings.Join(items, ", ") + "]"
 }
