@@ -57,7 +57,7 @@ type entry struct {
 	Type       string // of the row's event
 	Subject    string // of the row's value
 
-	WithCredentials *entry // of a row: the other value that its record may have; see valueWithCredentials
+	WithCredentials []*entry // of a row: the other values that its record may have; see valuesWithCredentials
 
 	Delivery *delivery // of a row without a receipt, until its records are found
 
@@ -119,9 +119,10 @@ func (c *Checker) expected(row *event.EventRow) (*entry, *event.Record, error) {
 	for _, h := range record.Headers {
 		c.addHeader(e, h.Name, h.Value)
 	}
-	if value := valueWithCredentials(encoder, &row.Event, to, record.Value); value != nil {
-		e.WithCredentials = new(*e)
-		c.summarize(e.WithCredentials, record.Key, value)
+	for _, value := range valuesWithCredentials(encoder, &row.Event, to, record.Value) {
+		other := new(*e)
+		c.summarize(other, record.Key, value)
+		e.WithCredentials = append(e.WithCredentials, other)
 	}
 	if row.Key != nil {
 		e.RowKey = maphash.String(seed, *row.Key) | 1

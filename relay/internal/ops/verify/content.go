@@ -40,10 +40,10 @@ func (c *Checker) summarize(e *entry, key, value []byte) {
 	e.Sum.Key, e.Sum.Value = hash(key), hash(value)
 }
 
-// differences is a differ that accepts either of a row's values.
+// differences is a differ that accepts any of a row's values.
 func (c *Checker) differences(row, record *entry) (parts []string, detail string) {
-	if row.WithCredentials != nil {
-		if parts, _ := c.decodedDifferences(row.WithCredentials, record); !slices.Contains(parts, "value") {
+	for _, other := range row.WithCredentials {
+		if parts, _ := c.decodedDifferences(other, record); !slices.Contains(parts, "value") {
 			return parts, ""
 		}
 	}

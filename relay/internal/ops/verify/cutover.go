@@ -53,7 +53,7 @@ type candidate struct {
 	record    event.Record
 	published *kgo.Record
 
-	withCredentials []byte // see valueWithCredentials
+	withCredentials [][]byte // see valuesWithCredentials
 }
 
 // Compare sets what a relay would publish beside what another producer has published for the same events. It writes nothing.
@@ -116,7 +116,7 @@ func (c *Checker) encode(e *event.Event) (*candidate, *event.Failure) {
 		return nil, failure
 	}
 	record.Headers = slices.DeleteFunc(record.Headers, func(h event.Header) bool { return credential.Unmistakable(h.Name) })
-	return &candidate{eventID: e.ID, record: record, withCredentials: valueWithCredentials(c.encoder, e, to, record.Value)}, nil
+	return &candidate{eventID: e.ID, record: record, withCredentials: valuesWithCredentials(c.encoder, e, to, record.Value)}, nil
 }
 
 // newest keeps the last events that it was given.
@@ -176,8 +176,8 @@ func (c *Checker) findPublished(ctx context.Context, name string, candidates []*
 	wanted := map[string][]*candidate{}
 	for _, x := range candidates {
 		identities := []string{string(x.record.Key) + "\x00" + string(x.record.Value)}
-		if x.withCredentials != nil {
-			identities = append(identities, string(x.record.Key)+"\x00"+string(x.withCredentials))
+		for _, value := range x.withCredentials {
+			identities = append(identities, string(x.record.Key)+"\x00"+string(value))
 		}
 		if i := slices.IndexFunc(x.record.Headers, func(h event.Header) bool { return h.Name == idHeader }); i >= 0 {
 			identities = []string{x.eventID, unwrapID(x.record.Headers[i].Value)}

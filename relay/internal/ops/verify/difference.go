@@ -3,6 +3,7 @@ package verify
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -24,8 +25,8 @@ func (c *Checker) difference(x *candidate) *Difference {
 	theirs, ours := x.published, &x.record
 	d := &Difference{EventID: x.eventID, Record: &Position{theirs.Topic, theirs.Partition, theirs.Offset}}
 	value, secret := ours.Value, len(c.cfg.Protect.Rules) > 0 || x.withCredentials != nil
-	if x.withCredentials != nil && bytes.Equal(theirs.Value, x.withCredentials) {
-		value = x.withCredentials
+	if slices.ContainsFunc(x.withCredentials, func(v []byte) bool { return bytes.Equal(theirs.Value, v) }) {
+		value = theirs.Value
 	}
 	if d.inBytes("key", theirs.Key, ours.Key, false) || d.inBytes("value", theirs.Value, value, secret) {
 		return d
@@ -41,7 +42,7 @@ func (c *Checker) difference(x *candidate) *Difference {
 		return d
 	}
 	for i, h := range ours.Headers {
-		if d.inBytes("header "+strconv.Quote(h.Name), theirs.Headers[i].Value, h.Value, credential.Match(c.cfg.Record.Headers.Deny, h.Name)) {
+		if d.inBytes("header "+strconv.Quote(h.Name), theirs.Headers[i].Value, h.Value, credential.Is(h.Name) || credential.Match(c.cfg.Record.Headers.Deny, h.Name)) {
 			return d
 		}
 	}
