@@ -1,6 +1,9 @@
 package encoder
 
 import (
+	"errors"
+	"io/fs"
+
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -24,8 +27,11 @@ func Protection(cfg *config.Config) (o protect.Options, err error) {
 }
 
 func keyFileError(key, args string, err error) error {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: key, Reason: err.Error(),
-		Fix: "correct the path or restore the file; for a first key, run postrider keys create " + args}
+	setup := &event.SetupError{Kind: event.SetupUsage, Thing: key, Reason: err.Error()}
+	if _, unread := errors.AsType[*fs.PathError](err); unread { // An error about the content has its own remedy.
+		setup.Fix = "correct the path or restore the file; for a first key, run postrider keys create " + args
+	}
+	return setup
 }
 
 // addRules sets Transform and returns the compiled rules, or nil if there are none.
