@@ -16,8 +16,9 @@ import org.springframework.boot.io.ApplicationResourceLoader;
 final class KeyFile {
     private static final int KEY_BYTES = 64;
     private static final String COPY = "; copy the relay's protect.encryption_key_file";
-    // Both versions of Jackson end a message with the position.
-    private static final Pattern POSITION = Pattern.compile("line: (\\d+), column: (\\d+)]\\s*$");
+    // Jackson 2 ends a message with the line and column, and Jackson 3 with the offset.
+    private static final Pattern POSITION =
+            Pattern.compile("(?:line: (\\d+), column: (\\d+)|byte offset: #(\\d{1,9}))]\\s*$");
 
     private final String file;
 
@@ -81,10 +82,21 @@ final class KeyFile {
             if (text.contains("google.crypto.tink") && !text.contains("keyData") && !text.startsWith("{")) {
                 throw refusal("it is a binary keyset" + COPY);
             }
-            var at = POSITION.matcher(String.valueOf(e.getMessage()));
-            throw refusal("it is not valid JSON"
-                    + (at.find() ? " at line " + at.group(1) + ", column " + at.group(2) : "") + COPY);
+            throw refusal("it is not valid JSON" + position(e, content) + COPY);
         }
+    }
+
+    private static String position(IOException error, byte[] content) {
+        var at = POSITION.matcher(String.valueOf(error.getMessage()));
+        if (!at.find()) {
+            return "";
+        }
+        if (at.group(3) == null) {
+            return " at line " + at.group(1) + ", column " + at.group(2);
+        }
+        int offset = Math.min(content.length, Integer.parseInt(at.group(3)));
+        String[] lines = new String(content, 0, offset, ISO_8859_1).split("\n", -1);
+        return " at line " + lines.length + ", column " + (lines[lines.length - 1].length() + 1);
     }
 
     private byte[] secret(String name, Map<?, ?> key) {
