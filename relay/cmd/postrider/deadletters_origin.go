@@ -32,7 +32,7 @@ func (c *cli) copyCheck(ctx context.Context, cfg *config.Config, stdin io.Reader
 		if err != nil {
 			return nil, err
 		}
-		return ops.OriginsOf(ctx, all, topic), nil
+		return ops.OriginsOf(ctx, all, c.target(cfg).Cluster, topic), nil
 	})
 	return func(l *deadletters.Letter, r *kgo.Record) (reason, outbox string) {
 		origins, err := load()

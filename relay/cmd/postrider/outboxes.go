@@ -119,7 +119,7 @@ func onlyOutbox(loaded *config.Loaded) (*config.Loaded, error) {
 		return entries[0].Loaded, nil
 	}
 	return nil, &usageError{thing: "--outbox", reason: "is required, because the configuration has several outboxes",
-		next: "add --outbox NAME; postrider status lists the names\nor, with events, trace, verify, prune, partitions and inbox backfill, add --all-outboxes"}
+		next: "add --outbox NAME; postrider status lists the names\nor, with events, trace, verify, prune, partitions, topics and inbox backfill, add --all-outboxes"}
 }
 
 // listOutboxes discovers the outboxes of a list. Tenants without the table are included only if withEmpty is set.

@@ -75,7 +75,7 @@ func newRoot(c *cli) *cobra.Command {
 		{"Set up:", []*cobra.Command{devCommand(c), demoCommand(c), configCommand(c), schemaCommand(c), planCommand(c), catalogCommand(c), keysCommand(c), compareCommand(c), connectConfigCommand(c)}},
 		{"Run and inspect:", []*cobra.Command{runCommand(c), statusCommand(c), doctorCommand(c), c.spanning(traceCommand(c)), c.spanning(verifyCommand(c))}},
 		{"Repair:", []*cobra.Command{eventsCommand(c), c.forConsumers(deadLettersCommand(c)), c.forConsumers(inboxCommand(c))}},
-		{"Maintain:", []*cobra.Command{c.spanning(pruneCommand(c)), archiveCommand(c), partitionsCommand(c), modeCommand(c), lanesCommand(c), sourceCommand(c)}},
+		{"Maintain:", []*cobra.Command{c.spanning(pruneCommand(c)), archiveCommand(c), partitionsCommand(c), modeCommand(c), lanesCommand(c), topicsCommand(c), sourceCommand(c)}},
 	} {
 		root.AddGroup(&cobra.Group{ID: task.title, Title: task.title})
 		for _, cmd := range task.commands {

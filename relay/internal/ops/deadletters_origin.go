@@ -12,10 +12,12 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
+	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
@@ -29,16 +31,17 @@ type origin struct {
 	compacts func() bool // whether record.json: auto does, which the payload column's type decides
 
 	partitioner partitioner.Name
+	growth      func(topic string) string // why a replay would put a key into another partition than the relay does
 }
 
-// OriginsOf takes one outbox or a list.
-func OriginsOf(ctx context.Context, cfg *config.Config, deadLetterTopic string) Origins {
+// OriginsOf takes one outbox or a list, and the cluster that has the topic.
+func OriginsOf(ctx context.Context, cfg *config.Config, kafka *cluster.Access, deadLetterTopic string) Origins {
 	if len(cfg.Outboxes()) == 0 {
-		return Origins{newOrigin(ctx, cfg, "")}
+		return Origins{newOrigin(ctx, cfg, kafka, "")}
 	}
 	var all, writers Origins
 	for _, entry := range cfg.Outboxes() {
-		o, topic := newOrigin(ctx, &entry.Config, entry.Outbox.Name), entry.Relay.Retry.DeadLetterTopic
+		o, topic := newOrigin(ctx, &entry.Config, kafka, entry.Outbox.Name), entry.Relay.Retry.DeadLetterTopic
 		tenants := entry.Discover != config.Discover{} // its name and topics are only samples
 		if tenants {
 			o.name = anyOutbox
@@ -55,11 +58,26 @@ func OriginsOf(ctx context.Context, cfg *config.Config, deadLetterTopic string) 
 
 const anyOutbox = "NAME"
 
-func newOrigin(ctx context.Context, cfg *config.Config, name string) *origin {
+func newOrigin(ctx context.Context, cfg *config.Config, kafka *cluster.Access, name string) *origin {
 	return &origin{name: name, router: cfg.Router(), encoder: cfg.Encoder(), compacts: sync.OnceValue(func() bool {
 		resolved, err := encoder.ResolveJSON(ctx, cfg, cfg.Encoder())
 		return err != nil || resolved.CompactJSON
-	}), partitioner: cmp.Or(partitioner.Name(cfg.Record.Partitioner), partitioner.Murmur2)}
+	}), partitioner: cmp.Or(partitioner.Name(cfg.Record.Partitioner), partitioner.Murmur2), growth: growthOf(ctx, &store.Target{Config: *cfg, Cluster: kafka})}
+}
+
+func growthOf(ctx context.Context, cfg *store.Target) func(topic string) string {
+	var reasons sync.Map
+	return func(topic string) string {
+		reason, _ := reasons.LoadOrStore(topic, sync.OnceValue(func() string {
+			if grown, err := store.HasGrown(ctx, cfg, topic); err != nil {
+				return "cannot be checked against its topic's partition count: " + err.Error()
+			} else if grown {
+				return "would move its key, because its topic has partitions that are not adopted"
+			}
+			return ""
+		}))
+		return reason.(func() string)()
+	}
 }
 
 // Check is a deadletters.Act.CheckCopy. A copy does not name its outbox, so it must suit all that route its event to
@@ -85,7 +103,9 @@ func (all Origins) Check(l *deadletters.Letter, r *kgo.Record) (reason, outbox s
 		likely, e.Topic = all, l.Topic
 	}
 	for _, o := range likely {
-		reason = cmp.Or(reason, o.refusal(&e, r))
+		if reason = cmp.Or(reason, o.refusal(&e, r)); reason == "" && r.Key != nil {
+			reason = o.growth(l.Topic)
+		}
 	}
 	if len(likely) > 1 {
 		return reason, anyOutbox

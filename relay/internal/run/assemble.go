@@ -71,7 +71,7 @@ func (a *app) assembleMarking(ctx context.Context, table *openTable) (*assembly,
 		return nil, err
 	}
 	if parts.Group == nil { // Otherwise the group keeps the binding.
-		keepBinding, err := a.admitWithoutLanes(ctx, parts.site)
+		keepBinding, err := a.admitWithoutLanes(ctx, table, parts)
 		if err != nil {
 			parts.Discard(ctx)
 			return nil, err
@@ -136,7 +136,7 @@ func (a *app) assembleShared(ctx context.Context, table *openTable, changeLog *s
 	if err != nil {
 		return nil, err
 	}
-	p, err := a.newPublisher(ctx, site, flows)
+	p, err := a.newPublisher(ctx, table, site, flows)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,8 @@ func (a *app) assembleShared(ctx context.Context, table *openTable, changeLog *s
 		table.lanes.group.Store(p.Group)
 		a.member.Store(&p.Group.Topic().Run)
 	}
-	guards := []task.Guard{watchDrops, retention.CascadeGuard(ctx, a.o.Config, queue, a.log)}
+	watchFacts := func(ctx context.Context) error { return p.Facts.Watch(ctx) } // Without lanes, they are set later.
+	guards := []task.Guard{watchDrops, watchFacts, retention.CascadeGuard(ctx, a.o.Config, queue, a.log)}
 	return &assembly{Publisher: p, site: site, options: o, guards: guards}, nil
 }
 

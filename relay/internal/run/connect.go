@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/kafka/lanes"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -28,7 +29,7 @@ import (
 var errLanesAdopted = errors.New("the lane count has changed")
 
 // newPublisher makes no request.
-func (a *app) newPublisher(ctx context.Context, site *lineage.Site, flows int) (*cluster.Publisher, error) {
+func (a *app) newPublisher(ctx context.Context, table *openTable, site *lineage.Site, flows int) (*cluster.Publisher, error) {
 	o := conn.Options{
 		Logger: a.log, CreateTopics: a.cfg.TopicCreation(), Partitioner: partitioner.Name(a.cfg.Record.Partitioner), OnThrottle: a.metrics.Throttled,
 		UnknownTopicGrace: cmp.Or(a.cfg.Relay.UnknownTopicGrace, -1), // The connection would take 0 for its default.
@@ -37,10 +38,23 @@ func (a *app) newPublisher(ctx context.Context, site *lineage.Site, flows int) (
 		return a.kafka.Publisher(ctx, o, nil, flows)
 	}
 	group := store.MemberOptions(a.withLanes, site)
+	group.Facts = a.factOptions(table)
 	group.Lanes = lanes.Options{DrainTimeout: a.cfg.Relay.ShutdownTimeout, Hooks: a.metrics, Worked: &a.access.had, Standbys: lanes.Standbys{
 		MinActive: max(a.cfg.Relay.MinActive, 1), Woken: a.woken, FailingAfter: stall.Limit(a.o.Config), LogReader: &a.logAttempts,
 	}}
 	return a.kafka.Publisher(ctx, o, &group, min(flows, a.withLanes.Relay.Lanes))
+}
+
+func (a *app) factOptions(table *openTable) *facts.Options {
+	o := store.FactOptions(a.cfg)
+	if o.OnGrown = a.metrics.GrownTopics; a.o.Dev != nil { // Rules change all the time in development, which has a check of its own.
+		o.Rules = nil
+	}
+	o.Used = func(ctx context.Context) []string {
+		recent, _ := ops.RecentTopics(ctx, a.o.Config, ops.BrowseRows(a.o.Config, table.Outbox), time.Second) // The rest are recorded at their next event.
+		return append(recent.Known, ops.ConfiguredTopics(a.o.Config).Routed...)
+	}
+	return &o
 }
 
 // connect waits for Kafka, and checks the topics. It logs their problems to adviceLog.
@@ -78,8 +92,10 @@ func (a *app) checkHistory(ctx context.Context, table *openTable) error {
 }
 
 // admitWithoutLanes fails if the table is a copy. Otherwise it returns a task that keeps the outbox's binding current.
-func (a *app) admitWithoutLanes(ctx context.Context, site *lineage.Site) (task.Task, error) {
-	unjoined, err := a.cfg.Cluster.ShortIdle().Group(conn.Options{Logger: a.log}, store.GroupOptions(a.withLanes, site))
+func (a *app) admitWithoutLanes(ctx context.Context, table *openTable, parts *assembly) (task.Task, error) {
+	o := store.GroupOptions(a.withLanes, parts.site)
+	o.Facts = a.factOptions(table)
+	unjoined, err := a.cfg.Cluster.ShortIdle().Group(conn.Options{Logger: a.log}, o)
 	if err != nil {
 		return nil, err
 	}
@@ -88,6 +104,7 @@ func (a *app) admitWithoutLanes(ctx context.Context, site *lineage.Site) (task.T
 		unjoined.Close()
 		return nil, err
 	}
+	parts.Remember(unjoined.Guard.Facts)
 	return func(ctx context.Context) {
 		defer unjoined.Close()
 		guard.Keep(ctx)

@@ -13,12 +13,15 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Guard checks one table against the binding of an outbox name.
 type Guard struct {
+	Facts *facts.Book // It is nil unless Remember has set it.
+
 	topic   *control.Topic
 	site    *lineage.Site
 	stopped atomic.Bool // It is lineage.Binding.Stopped.
@@ -42,14 +45,19 @@ func (g *Guard) Current() lineage.Binding {
 
 // Check fails if a relay on this table would be refused. It changes nothing.
 func (g *Guard) Check(ctx context.Context) error {
-	_, err := g.awaitDecision(ctx)
-	return err
+	if _, err := g.awaitDecision(ctx); err != nil {
+		return err
+	}
+	return g.Facts.Check(ctx)
 }
 
 // Admit must succeed before a relay joins the group. It lets the table take over what is known of the outbox.
 func (g *Guard) Admit(ctx context.Context) error {
 	d, err := g.awaitDecision(ctx)
 	if err != nil {
+		return err
+	}
+	if err := g.Facts.Open(ctx, d.Bound.Table == ""); err != nil {
 		return err
 	}
 	if err := g.search(ctx, d); err != nil {

@@ -58,7 +58,7 @@ func (n *NoLanes) Admit(ctx context.Context) error {
 	record, err := n.awaitRecord(ctx)
 	if n.unchecked = err != nil && event.AsSetup(err) == nil; err != nil {
 		if first && ctx.Err() == nil {
-			g.topic.Conn.Log.Warn("the control topic is unavailable, so a copy of this table will not be recognized", "error", err.Error())
+			g.topic.Conn.Log.Warn("the control topic is unavailable, so a copy of this table, a lost field rule and a topic's new partitions will not be recognized", "error", err.Error())
 		}
 		return ctx.Err()
 	}
@@ -73,6 +73,11 @@ func (n *NoLanes) Admit(ctx context.Context) error {
 		g.topic.Conn.Log.Warn("outbox.name belongs to another table; give this outbox a unique name, and its own topics if its database is a copy, such as staging",
 			"other_table", record.Table, "advice", "if this table replaces the other, "+control.HintReset)
 		return nil
+	}
+	if first { // Later on, keys may have been hashed over other counts, and would move back.
+		if err := g.Facts.Open(ctx, record.Table == ""); err != nil {
+			return err
+		}
 	}
 	g.site.Adopt(record)
 	n.resample(ctx)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -83,13 +84,18 @@ func (g *Guard) Rebind(ctx context.Context, s Survey) (err error) {
 	t := g.topic
 	defer func() { err = t.ExplainForbidden(err) }()
 	s.Next.Relay = t.Relay
+	if s.Lanes > 0 && s.Decision.Bound.Table == "" { // An administrator has created the topic in advance.
+		if err := facts.Begin(ctx, t); err != nil {
+			return err
+		}
+	}
 	if s.Lanes > 0 {
 		if err := t.Retry(ctx, func() error { return g.bind(ctx, s.Next, s.ends) }); err != nil {
 			return err
 		}
 	}
 	if s.Lanes != t.Lanes {
-		if err := t.Resize(ctx, s.Lanes, func(ends map[int32]control.Edge) error { return g.bind(ctx, s.Next, ends) }); err != nil {
+		if err := g.resize(ctx, s); err != nil {
 			return err
 		}
 	}

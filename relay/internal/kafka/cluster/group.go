@@ -6,6 +6,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/binding"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
+	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/kafka/lanes"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/kafka/txn"
@@ -18,6 +19,7 @@ type GroupOptions struct {
 	Topic control.Options
 	Site  *lineage.Site
 	Lanes lanes.Options
+	Facts *facts.Options
 }
 
 // Group is an outbox's control topic, binding and consumer group, as seen from one table. It implements event.Lanes.
@@ -34,6 +36,9 @@ func (a *Access) Group(connection conn.Options, o GroupOptions) (*Group, error) 
 	}
 	topic := control.New(c, o.Topic)
 	guard := binding.New(topic, o.Site)
+	if o.Facts != nil {
+		guard.Remember(*o.Facts)
+	}
 	return &Group{lanes.New(topic, guard, o.Lanes), guard}, nil
 }
 

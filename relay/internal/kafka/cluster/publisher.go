@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
+	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/kafka/idempotent"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 	"github.com/postrider/postrider/relay/internal/kafka/txn"
@@ -16,6 +17,7 @@ import (
 type Publisher struct {
 	Group *Group // It is nil without lanes.
 	Flows []*Flow
+	Facts *facts.Book // It is nil until Remember.
 }
 
 // Publisher makes no request. Its flows use transactions if the options of the group, which may be nil, say so.
@@ -34,7 +36,18 @@ func (a *Access) Publisher(ctx context.Context, o conn.Options, group *GroupOpti
 		}
 		p.Flows = append(p.Flows, f)
 	}
+	if group != nil && group.Facts != nil {
+		p.Remember(p.Group.Guard.Facts)
+	}
 	return p, nil
+}
+
+// Remember makes the flows keep to an outbox's facts. It must precede their first write.
+func (p *Publisher) Remember(book *facts.Book) {
+	p.Facts = book
+	for _, f := range p.Flows {
+		f.Topics.Memory = book
+	}
 }
 
 // Discard closes a Publisher that no engine has run.

@@ -158,6 +158,19 @@ func (c *Conn) Stop() {
 	}
 }
 
+// UntilStop returns a context that ends after a limit, or at Stop, for work that Close would otherwise wait for.
+func (c *Conn) UntilStop(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	go func() {
+		select {
+		case <-c.stop:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
 // Closed reports whether Close has begun.
 func (c *Conn) Closed() bool { return c.closed.Load() }
 

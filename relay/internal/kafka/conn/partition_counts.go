@@ -22,23 +22,21 @@ type partitionCount struct {
 	partitions int32
 }
 
-// Observe records the count from a broker's response. If the topic has grown, it returns the previous count, and otherwise 0.
+// Observe records the count from a broker's response.
 // A lower count is from a broker that lags behind, unless the topic was recreated or has no id to show that.
-func (p *PartitionCounts) Observe(topic string, id [16]byte, partitions int32) (grownFrom int32) {
+func (p *PartitionCounts) Observe(topic string, id [16]byte, partitions int32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old, known := p.topics[topic]
 	switch same := known && old.topicID == id; {
 	case same && partitions > old.partitions:
-		grownFrom = old.partitions
 		p.growths.Add(1)
 	case same && id != [16]byte{}:
-		return 0
+		return
 	case p.topics == nil, !known && len(p.topics) == maxCounts:
 		p.topics = map[string]partitionCount{}
 	}
 	p.topics[topic] = partitionCount{id, partitions}
-	return grownFrom
 }
 
 // Highest returns a topic's count, or 0 if it is unknown.

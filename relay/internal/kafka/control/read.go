@@ -104,6 +104,26 @@ func (t *Topic) lastHeader(ctx context.Context, name string, end Isolation, read
 	return value, err
 }
 
+// ReadFacts passes on the keys of the first lane's plain records from an offset on, without waiting for any transaction.
+// Also after an error, it returns where to go on.
+func (t *Topic) ReadFacts(ctx context.Context, from int64, visit func(key string)) (next int64, err error) {
+	const lane = progress.FirstLane
+	ends, err := t.Ends(ctx, []int32{lane}, HighWatermark)
+	unread := []Range{{lane, from, ends[lane].Offset, func(r *kgo.Record) {
+		if !r.Attrs.IsTransactional() {
+			visit(string(r.Key))
+		}
+	}}}
+	if err == nil && from < unread[0].To {
+		err = t.fetch(ctx, ends[lane].Broker, unread, HighWatermark)
+		from = min(unread[0].From, unread[0].To)
+	}
+	if err != nil {
+		return from, fmt.Errorf("read what the outbox remembers: %w", err)
+	}
+	return from, nil
+}
+
 // Checkpoint returns the log reader's latest checkpoint, or nil.
 func (t *Topic) Checkpoint(ctx context.Context, end Isolation) ([]byte, error) {
 	checkpoint, err := t.LastHeader(ctx, progress.CheckpointKey, end)

@@ -80,7 +80,7 @@ type Options struct {
 // New makes no request.
 func New(topic *control.Topic, guard *binding.Guard, o Options) *Group {
 	own := newOwnership(topic, o.Hooks, func() progress.Metadata {
-		return progress.Metadata{Format: progress.Format, Binding: guard.Current(), Run: topic.Run, Flows: topic.Flows}
+		return progress.Metadata{Format: progress.Format, Binding: guard.Current(), Run: topic.Run, Flows: topic.Flows, Facts: guard.Facts.Digest()}
 	})
 	g := &Group{
 		Ownership: own, topic: topic, guard: guard, log: topic.Conn.Log,

@@ -122,6 +122,12 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []event.Ta
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := t.guard.Facts.Inherit(ctx, offsets); err != nil {
+		if setup := event.AsSetup(err); setup != nil {
+			t.fail(setup)
+		}
+		return nil, nil, err
+	}
 	unanswered := t.step(ctx, func(ctx context.Context) (err error) {
 		ends, err = t.topic.Ends(ctx, lanes, control.HighWatermark)
 		return err

@@ -30,6 +30,7 @@ type Metadata struct {
 	Flows  int    `json:"flows,omitempty"`  // 0 if it uses no transactions
 	Low    string `json:"low,omitempty"`    // the low watermark, below which all rows are settled
 	At     int64  `json:"at,omitempty"`     // the last transaction, in Unix milliseconds by the relay's clock
+	Facts  string `json:"facts,omitempty"`  // a digest of the protected fields that it knows of; empty if its release keeps no facts
 
 	Unmarked Unmarked `json:"unmarked,omitzero"`
 	Inline   []Inline `json:"sent,omitempty"`

@@ -4,8 +4,9 @@
 // A record is never rejected on the strength of old metadata. Otherwise the Cache refreshes metadata in a goroutine of its
 // Conn, so that a write need not wait for it.
 //
-// When a topic gains partitions, a key moves once and never back. The flows of a process share their partition counts
-// (conn.PartitionCounts), and the first write after keys have come from another process waits for new metadata.
+// When a topic gains partitions, the Memory keeps its keys in place. Where they do move, they move once and never back: the
+// flows of a process share their partition counts (conn.PartitionCounts), and the first write after keys have come from
+// another process waits for new metadata.
 package topics
 
 import (
@@ -57,6 +58,8 @@ const (
 
 // Cache holds the metadata of topics. It is safe for concurrent use.
 type Cache struct {
+	Memory Memory // It may be nil, and is set before the first write.
+
 	conn      *conn.Conn
 	keyless   atomic.Uint32 // rotates the partition of records without a key
 	expiries  atomic.Int64  // counts the calls of Expire

@@ -64,10 +64,7 @@ func (c *Cache) layout(ctx context.Context, names []string) (map[string]*Info, e
 		} else if t.Partitions == 0 {
 			t.Failure = c.topicFailure(t.Name, kerr.LeaderNotAvailable)
 		} else {
-			if before := c.conn.Network.Partitions.Observe(t.Name, t.id, t.Partitions); before > 0 {
-				c.conn.Log.Warn("a topic has gained partitions; consumers may read a moved key's new events before its old ones",
-					"topic", t.Name, "before", before, "partitions", t.Partitions)
-			}
+			c.conn.Network.Partitions.Observe(t.Name, t.id, t.Partitions)
 			t.Replication = len(rt.Partitions[0].Replicas)
 			t.leaders = make([]int32, len(rt.Partitions))
 			for _, p := range rt.Partitions {

@@ -34,6 +34,7 @@ type Plan struct {
 	Limit Limit
 	Index int // among the Planner's Topics
 
+	keyed        int32  // Keys are hashed over so many partitions.
 	busy         []bool // by partition
 	keyless      int    // the partition that takes records without a key now, or -1
 	keylessBytes int
@@ -51,13 +52,14 @@ func (c *Cache) Plan(ctx context.Context, recs []event.Record, busy func(Partiti
 		}
 	}
 	found := c.Get(ctx, names)
+	keys := c.keys(ctx, found)
 	for _, t := range found {
 		if client := c.conn.Stale(t.Name); client != nil && t.Failure == nil {
 			c.conn.Replace(client, "topic "+t.Name+" was recreated")
 		}
 	}
 	for i, t := range found {
-		plan := &Plan{Info: t, Limit: c.Limit(t), Index: i, keyless: -1, busy: make([]bool, t.Partitions)}
+		plan := &Plan{Info: t, Limit: c.Limit(t), Index: i, keyed: keys[i].Partitions, keyless: -1, busy: make([]bool, t.Partitions)}
 		for n := range t.Partitions {
 			plan.busy[n] = busy(Partition{t.Name, n})
 		}
@@ -118,11 +120,11 @@ func (p *Planner) place(ctx context.Context, plan *Plan, r *event.Record) (int32
 		if count := plan.Info.Partitions; n < 0 || n >= count {
 			return 0, &event.Failure{Class: event.ClassPermanent, Code: conn.CodePartitionOutOfRange,
 				Text: fmt.Sprintf("topic %s: partition %d does not exist, the topic has %d (0 to %d)", r.Topic, n, count, count-1),
-				Hint: "correct the route's partition, or add partitions, which moves the topic's keys and can reorder their events; then run postrider events retry EVENT_ID"}
+				Hint: "correct the route's partition, or add partitions; then run postrider events retry EVENT_ID"}
 		}
 		return n, p.failIfBusy(plan, n)
 	case r.Key != nil:
-		n := p.cache.conn.Options.Partitioner.Of(r.Key, plan.Info.Partitions)
+		n := p.cache.conn.Options.Partitioner.Of(r.Key, plan.keyed)
 		return n, p.failIfBusy(plan, n)
 	}
 	return p.placeKeyless(plan, recordsize.Of(r))

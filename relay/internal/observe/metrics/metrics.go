@@ -23,6 +23,7 @@ type Metrics struct {
 	lost      prometheus.Counter
 	reclaimed prometheus.Counter
 	owned     prometheus.Gauge
+	grown     prometheus.Gauge
 	fenced    prometheus.Counter
 	throttle  prometheus.Counter
 	rebalance prometheus.Counter
@@ -50,6 +51,8 @@ func New(version, revision string, now func() condition.Condition) *Metrics {
 		reclaimed: counter("outbox_reclaimed_total", "Rows recovered because their claim expired, or because the lane's previous owner published them without marking them."),
 		owned: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_lanes_owned",
 			Help: "Lanes assigned to this relay; 0 unless relay.claim is lanes."}),
+		grown: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_grown_topics",
+			Help: "Topics with new partitions that get no keys until postrider topics adopt."}),
 		fenced:    counter("outbox_fenced_total", "Lanes lost because the group session expired or a newer owner fenced this relay."),
 		throttle:  counter("outbox_kafka_throttle_seconds_total", "Sum of the pauses that Kafka imposed on the relay's producers for exceeding a quota."),
 		rebalance: counter("outbox_rebalances_total", "Rebalances of the relay group."),
@@ -73,7 +76,7 @@ func New(version, revision string, now func() condition.Condition) *Metrics {
 		func() float64 { return oneIf(now().Stalled != "") }))
 	m.retainedLog = newRetainedLog(m.registry)
 	m.retention = newRetentionMetrics(m.registry)
-	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.fenced, m.throttle, m.rebalance, m.takeover, m.kafkaUp, m.unknown, m.credentials, info, m.counts)
+	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.grown, m.fenced, m.throttle, m.rebalance, m.takeover, m.kafkaUp, m.unknown, m.credentials, info, m.counts)
 	return m
 }
 
@@ -115,6 +118,9 @@ func (m *Metrics) Reclaimed(n int) { m.reclaimed.Add(float64(n)) }
 
 // LanesOwned implements event.Hooks.
 func (m *Metrics) LanesOwned(n int) { m.owned.Set(float64(n)) }
+
+// GrownTopics sets how many topics have partitions that get no keys.
+func (m *Metrics) GrownTopics(n int) { m.grown.Set(float64(n)) }
 
 // Fenced implements event.Hooks.
 func (m *Metrics) Fenced(lanes int) { m.fenced.Add(float64(lanes)) }

@@ -109,6 +109,9 @@ func (h *history) readOutbox(ctx context.Context, cfg *store.Target, files *arch
 	if err != nil || len(h.windows) == 0 {
 		return err
 	}
+	if err := store.CheckRules(ctx, cfg); err != nil {
+		return err
+	}
 	b, err := newBuilder(ctx, cfg, h.job.DryRun)
 	if err != nil {
 		return err

@@ -91,7 +91,7 @@ func (d *doctor) changedPartitions(events []routed) {
 		key := [2]string{e.topic + " " + e.Receipt.Topic, e.key}
 		if p, ok := previous[key]; ok && p.Receipt.Partition != e.Receipt.Partition {
 			d.Add("order.partition-changed", fmt.Sprintf("key %.100q: event %.100q went to partition %d and %.100q to partition %d", e.key, p.ID, p.Receipt.Partition, e.ID, e.Receipt.Partition),
-				"check that consumers applied these events in order\nbefore adding partitions or changing the partitioner, stop the relays and let consumers catch up")
+				"check that consumers applied these events in order\nbefore adopting partitions or changing the partitioner, stop the relays and let consumers catch up")
 			return
 		}
 		previous[key] = e

@@ -146,6 +146,10 @@ func (d *doctor) kafka(ctx context.Context) error {
 	if !joins && site.Table != nil && !d.found("kafka.connection") {
 		d.Record("kafka.control-topic", d.bindingWithoutLanes(ctx, group.Guard))
 	}
+	ofAnother := slices.ContainsFunc(d.Notes, func(f preflight.Finding) bool { return !joins && f.ID == "kafka.control-topic" })
+	if !ofAnother && !d.found("kafka.connection", "kafka.control-topic") {
+		d.skipOnError("kafka.new-partitions", d.facts(ctx, group))
+	}
 	return nil
 }
 

@@ -51,7 +51,7 @@ func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics
 	}
 	add := func(name string, assumed bool) {
 		if n := len(existing[name].Partitions); n > 0 {
-			topics = append(topics, placement.Topic{Name: name, Partitions: int32(n), Assumed: assumed})
+			topics = append(topics, placement.Topic{Name: name, ID: existing[name].ID, Partitions: int32(n), Assumed: assumed})
 			delete(existing, name)
 		}
 	}

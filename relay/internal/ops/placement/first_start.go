@@ -44,7 +44,7 @@ func Refuse(ctx context.Context, cfg *store.Target, outbox store.Outbox, log *sl
 		}
 		var known []Topic
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-			known = append(known, Topic{Name: name, Partitions: int32(len(existing[name].Partitions))})
+			known = append(known, Topic{Name: name, ID: existing[name].ID, Partitions: int32(len(existing[name].Partitions))})
 		}
 		return check.Run(ctx, client, known)
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
+	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
@@ -35,8 +36,11 @@ const (
 // Topic is an existing topic whose consumers could notice a change of producer.
 type Topic struct {
 	Name       string
+	ID         [16]byte
 	Partitions int32
 	Assumed    bool // It fits a template, but may be another outbox's.
+
+	keyed int32 // The relay hashes keys over so many partitions.
 }
 
 // Caveat ends the evidence about a topic.
@@ -78,12 +82,14 @@ func (c Check) Run(ctx context.Context, client *kgo.Client, all []Topic) error {
 	}
 	var samples []topicSample
 	var left []string
+	keyPartitions := store.KeyPartitions(ctx, c.Config)
 	for _, t := range all {
 		switch {
 		case slices.Contains(denied, t.Name):
 		case len(samples) == sampleTopics || ctx.Err() != nil:
 			left = append(left, t.Name)
 		default:
+			t.keyed = keyPartitions(facts.Topic{Name: t.Name, ID: t.ID, Partitions: t.Partitions})
 			records, err := sampleKeys(ctx, c.Config.Cluster, t)
 			if samples = append(samples, topicSample{t, records}); err != nil {
 				c.Skip(fmt.Sprintf("the keys of topic %s were not fully checked: %v", t.Name, err), preflight.MovingKeys)
@@ -165,7 +171,7 @@ func (c Check) receiptsFit(s topicSample, name partitioner.Name) bool {
 		if failure != nil || e.Discarded || e.Receipt == nil || to.Topic != s.Name || to.Partition != nil || to.Key == nil || *to.Key == "" {
 			continue
 		}
-		if fits = name.Of([]byte(*to.Key), s.Partitions) == e.Receipt.Partition; !fits {
+		if fits = name.Of([]byte(*to.Key), s.keyed) == e.Receipt.Partition; !fits {
 			break
 		}
 	}

@@ -58,7 +58,7 @@ func sampleKeys(ctx context.Context, kafka *cluster.Access, topic Topic) (sample
 		for partition := range topic.Partitions {
 			e := unread[partition]
 			window := topicread.Extent{From: max(e.From, e.To-step), To: e.To}
-			records, err := readKeys(ctx, reader, partition, window)
+			records, err := readKeys(ctx, reader, partition, window, topic.keyed)
 			if errors.Is(err, errSampleBytes) && step > firstStep && len(sample) > 0 {
 				return sample, nil
 			} else if err != nil {
@@ -74,14 +74,14 @@ func sampleKeys(ctx context.Context, kafka *cluster.Access, topic Topic) (sample
 	return sample, nil
 }
 
-func readKeys(ctx context.Context, reader *topicread.Reader, partition int32, window topicread.Extent) (records []keyedRecord, err error) {
+func readKeys(ctx context.Context, reader *topicread.Reader, partition int32, window topicread.Extent, keyed int32) (records []keyedRecord, err error) {
 	err = reader.Read(ctx, partition, window, func(r *kgo.Record) error {
 		if len(r.Key) == 0 { // Some clients spread empty keys as they do null ones.
 			return nil
 		}
 		record := keyedRecord{key: sha256.Sum256(r.Key), time: r.Timestamp}
 		for _, name := range partitioner.All {
-			if name.Of(r.Key, int32(len(reader.Leaders))) == partition {
+			if name.Of(r.Key, keyed) == partition {
 				record.fits = append(record.fits, name)
 			}
 		}

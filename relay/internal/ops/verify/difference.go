@@ -50,7 +50,7 @@ func (c *Checker) difference(x *candidate) *Difference {
 	if t := c.topics[ours.Topic]; ours.Partition != nil {
 		partition = *ours.Partition
 	} else if ours.Key != nil {
-		partition = t.partitioner.Of(ours.Key, int32(len(t.Leaders)))
+		partition = t.partitionOf(ours.Key)
 	}
 	if d.inText("partition", fmt.Sprint(theirs.Partition), fmt.Sprint(partition)) {
 		return d

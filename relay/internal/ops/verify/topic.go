@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/record"
@@ -39,6 +41,7 @@ type Checker struct {
 	client    *kgo.Client
 	admin     *kadm.Client
 	topics    map[string]*topic
+	keyed     func(facts.Topic) int32
 
 	registryErr error // once set, comparisons may have been wrong
 }
@@ -61,13 +64,13 @@ func With(ctx context.Context, cfg *store.Target, use func(*Checker) error) erro
 	}
 	defer client.Close()
 	return use(&Checker{cfg: cfg, router: cfg.Router(), encoder: enc, converter: converter, keys: protection.EncryptionKeys, client: client,
-		admin: kadm.NewClient(client), topics: map[string]*topic{}})
+		admin: kadm.NewClient(client), topics: map[string]*topic{}, keyed: store.KeyPartitions(ctx, cfg)})
 }
 
 // topic is what is known about a topic. One that does not exist has no partitions.
 type topic struct {
 	*topicread.Reader
-	partitioner partitioner.Name
+	partitionOf func(key []byte) int32 // as the relay chooses it
 	compacted   bool
 	retention   int64 // milliseconds
 	configErr   error // matters only once a record is absent
@@ -89,7 +92,10 @@ func (c *Checker) topic(ctx context.Context, name string) (*topic, error) {
 		return nil, kafkaError(ctx, name, err)
 	}
 	reader.Bytes = 256 << 10 // before decompression
-	t := &topic{Reader: reader, partitioner: partitioner.Name(c.cfg.Record.Partitioner)}
+	keyed := sync.OnceValue(func() int32 {
+		return c.keyed(facts.Topic{Name: name, ID: reader.ID(), Partitions: int32(len(reader.Leaders))})
+	})
+	t := &topic{Reader: reader, partitionOf: func(key []byte) int32 { return partitioner.Name(c.cfg.Record.Partitioner).Of(key, keyed()) }}
 	c.topics[name] = t
 	if !t.exists() {
 		return t, nil
@@ -114,7 +120,7 @@ func (c *Checker) topic(ctx context.Context, name string) (*topic, error) {
 // place fills in the partition of a row without a receipt.
 func (t *topic) place(e *entry, key []byte) {
 	if e.At.Partition < 0 && key != nil && t.exists() {
-		e.At.Partition = t.partitioner.Of(key, int32(len(t.Leaders)))
+		e.At.Partition = t.partitionOf(key)
 	}
 }
 

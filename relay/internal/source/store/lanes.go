@@ -5,7 +5,6 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 )
@@ -44,14 +43,8 @@ type lanesOptions struct {
 }
 
 func resetLanes(ctx context.Context, cfg *Target, o lanesOptions) (LanesReset, error) {
-	// Under a name that no relay can have, the table's lock excludes them all.
-	exclusive := *cfg
-	exclusive.Outbox.Name, exclusive.Relay.Claim = "lanes reset", event.ClaimLanes
-	outbox, err := Open(ctx, &exclusive, Repair)
+	outbox, err := ExcludeRelays(ctx, cfg, "lanes reset")
 	if err != nil {
-		return LanesReset{}, err
-	}
-	if err := acquire(ctx, outbox.Queue(), errRelayRunning); err != nil {
 		return LanesReset{}, err
 	}
 	defer func() { _ = outbox.Close() }()

@@ -48,3 +48,15 @@ func acquire(ctx context.Context, q Queue, busy error) error {
 	}
 	return err
 }
+
+// ExcludeRelays opens an outbox and keeps relays on standby until it is closed. It fails if one is running.
+func ExcludeRelays(ctx context.Context, cfg *Target, command string) (Outbox, error) {
+	// Under a name that no relay can have, the table's lock excludes them all.
+	exclusive := *cfg
+	exclusive.Outbox.Name, exclusive.Relay.Claim = command, event.ClaimLanes
+	outbox, err := Open(ctx, &exclusive, Repair)
+	if err != nil {
+		return nil, err
+	}
+	return outbox, acquire(ctx, outbox.Queue(), errRelayRunning)
+}

@@ -10,9 +10,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 func TestOrder_RefusedEventHoldsBackItsKeyInOtherTopics(t *testing.T) {
@@ -37,51 +34,6 @@ func TestOrder_RefusedEventHoldsBackItsKeyInOtherTopics(t *testing.T) {
 			})
 		})
 	}
-}
-
-// Each relay learns of the partitions at another time, and so does each of its flows.
-func TestOrder_KeyMovesOnceWhenItsTopicGainsPartitions(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	r := newRig(t, onPostgres)
-	r.ownTable()
-	const keys = 20
-	write := func(n int) {
-		r.insert(n, keys)
-		r.awaitCount("status <> 'SENT'", 0)
-	}
-	r.set("relay.min_active", "2")
-	first := r.start("run")
-	write(5_000)
-	_, err := r.admin.UpdatePartitions(t.Context(), 8, r.name)
-	require.NoError(t, err)
-	second := r.start("run")
-	r.await("the second relay to use a new partition", func() bool {
-		write(keys)
-		return r.count("kafka_partition >= 3") > 0
-	})
-	require.Zero(t, second.stop())
-	write(keys)
-	write(5_000)
-	write(keys)
-	require.Zero(t, first.stop())
-
-	records := r.records()
-	number := func(record *kgo.Record) (n int) {
-		_, err := fmt.Sscanf(header(record, "event_id"), "e%d", &n)
-		require.NoError(t, err)
-		return n
-	}
-	slices.SortFunc(records, func(a, b *kgo.Record) int { return number(a) - number(b) })
-	visited := map[string][]int32{}
-	for _, record := range records {
-		visited[string(record.Key)] = slices.Compact(append(visited[string(record.Key)], record.Partition))
-	}
-	for key, partitions := range visited {
-		require.LessOrEqual(t, len(partitions), 2, "key %s went to partitions %v", key, partitions)
-	}
-	require.Contains(t, first.stderr.String(), "has gained partitions")
-	require.NotContains(t, first.stderr.String()+second.stderr.String(), "partitioning choice")
 }
 
 // writeInThePast writes an event as if that had happened so long ago. It is scheduled if it has a delay.

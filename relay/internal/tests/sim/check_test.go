@@ -53,6 +53,7 @@ func (w *world) check() {
 	w.checkTopics("a read_committed reader", ledger, committed, true)
 	w.checkTopics("a read_uncommitted reader", ledger, all, false)
 	w.checkAcrossPartitions(ledger, committed)
+	w.checkKeysStay(committed)
 	seen := map[string][]*kgo.Record{}
 	for _, r := range committed {
 		seen[eventID(r)] = append(seen[eventID(r)], r)

@@ -27,6 +27,9 @@ const maxGrowth = 6
 func (s *scenario) drawOrder() {
 	d := s.draw("order")
 	s.grows = d.sometimes(0.3)
+	if older := s.draw("older relays"); older.sometimes(0.4) {
+		s.olderRelays = 1 + older.IntN(s.relays)
+	}
 	if d.sometimes(0.3) && len(s.jumps) == 0 { // A step of the clock changes what the times in the table mean.
 		s.scheduled, s.skew = 0.25, s.skew.Abs() // The writer drops a time that has passed by its own clock.
 	}
@@ -45,10 +48,26 @@ func (w *world) grow() {
 	for i := 0; w.grows && i < 2*w.topics; i++ {
 		d := w.draw("grow", i)
 		time.Sleep(d.upTo(w.span / time.Duration(2*w.topics)))
+		w.grewAt.LoadOrStore(topicName(i/2), time.Now())
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		_, err := kadm.NewClient(w.care).CreatePartitions(ctx, 1+d.IntN(maxGrowth/2), topicName(i/2))
 		cancel()
 		w.log.add("people", "add partitions", topicName(i/2), err)
+	}
+}
+
+// checkKeysStay holds that no key moves in a topic that had a record before it first grew.
+func (w *world) checkKeysStay(committed []*kgo.Record) {
+	used := map[string]bool{}
+	for _, r := range committed {
+		if grewAt, grown := w.grewAt.Load(r.Topic); grown && r.Timestamp.Add(time.Millisecond).Before(grewAt.(time.Time)) {
+			used[r.Topic] = w.olderRelays == 0
+		}
+	}
+	for _, r := range committed {
+		if used[r.Topic] && r.Key != nil && r.Partition != javaPartition(r, w.partitions) {
+			w.fail("P3: key %s has moved with event %s: %s", r.Key, eventID(r), at(r))
+		}
 	}
 }
 

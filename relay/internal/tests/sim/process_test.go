@@ -106,6 +106,10 @@ func (p *process) connect(ctx context.Context, relayName string, inner *table.St
 	require.NoError(w.t, err)
 	group := stores.MemberOptions(cfg, site)
 	group.Lanes = lanes.Options{DrainTimeout: w.drain, Standbys: lanes.Standbys{MinActive: w.relays}}
+	if p.slot >= w.olderRelays {
+		group.Facts = new(stores.FactOptions(cfg))
+		group.Facts.DeadLetterTopic = deadTopic
+	}
 	publisher, err := cfg.Cluster.Publisher(ctx, conn.Options{Logger: o.Logger, Dial: p.link.dial}, &group, w.flows)
 	require.NoError(w.t, err)
 	o.Lanes, o.SpreadFrom = publisher.Group, w.spreadFrom

@@ -46,6 +46,7 @@ type scenario struct {
 	bad                   float64 // share of events with trouble of their own
 	scheduled             float64 // share of events that are due later
 	grows                 bool    // topics gain partitions
+	olderRelays           int     // so many keep no facts, as earlier releases do
 	people                bool
 	skew                  time.Duration // of the database's clock
 	jumps                 []jump

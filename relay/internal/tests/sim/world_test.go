@@ -23,6 +23,8 @@ import (
 
 // world is one run of a scenario: a database, a cluster, services that write, and relays.
 type world struct {
+	grewAt sync.Map // by topic, the time before it first gained partitions
+
 	scenario
 	t     *testing.T
 	log   *journal
