@@ -190,6 +190,14 @@ groups:
           description: Start with `postrider events list --status UNKNOWN{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxunknownstatus
 
+      - alert: OutboxTopicHasGrown
+        expr: max by (namespace, job, outbox) (outbox_grown_topics) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A topic has new partitions that get no keys
+          description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
+          runbook: docs/runbook.md#outboxtopichasgrown
+
       - alert: OutboxSweepFoundEvents
         expr: sum by (namespace, job, outbox) (increase(outbox_sweep_found_total[1h])) > 0
         labels: {severity: warning}
