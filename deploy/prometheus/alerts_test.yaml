@@ -268,6 +268,8 @@ tests:
       - {series: 'outbox_dead_count{job="shop", instance="b"}', values: 1+0x9 0}
       - {series: 'outbox_unknown_status_count{job="shop", instance="a"}', values: 1+0x9 0}
       - {series: 'outbox_unknown_status_count{job="shop", instance="b"}', values: 1+0x9 0}
+      - {series: 'outbox_grown_topics{job="shop", instance="a"}', values: 1+0x9 0}
+      - {series: 'outbox_grown_topics{job="shop", instance="b"}', values: 0+0x10}
       - {series: 'outbox_unmarked_events{job="shop", instance="a"}', values: 1+0x9 0}
       - {series: 'outbox_unmarked_events{job="shop", instance="b"}', values: 1+0x9 0}
     promql_expr_test:
@@ -276,11 +278,13 @@ tests:
         exp_samples:
           - {labels: '{alertname="OutboxDeadEvents", job="shop"}', value: 1}
           - {labels: '{alertname="OutboxUnknownStatus", job="shop"}', value: 1}
+          - {labels: '{alertname="OutboxTopicHasGrown", job="shop"}', value: 1}
       - expr: *firing
         eval_time: 6m
         exp_samples:
           - {labels: '{alertname="OutboxDeadEvents", job="shop"}', value: 1}
           - {labels: '{alertname="OutboxUnknownStatus", job="shop"}', value: 1}
+          - {labels: '{alertname="OutboxTopicHasGrown", job="shop"}', value: 1}
           - {labels: '{alertname="OutboxFailedEvents", job="shop"}', value: 1}
           - {labels: '{alertname="OutboxUnmarkedEvents", job="shop"}', value: 1}
       - {expr: *firing, eval_time: 11m, exp_samples: []}
