@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -227,9 +228,8 @@ func TestGrownTopic_RelaysCopyIsNotReplayedIntoAnotherPartition(t *testing.T) {
 	dead := r.name + "-dead"
 	r.createTopic(dead, 1, nil)
 	r.set("relay.retry.dead_letter_topic", dead)
-	r.set("kafka.max.request.size", "300000")
 	r.limitRecords("1000")
-	r.insertRepeated("large", "x", 2000)
+	r.insertPaid("large", "k", `"`+strings.Repeat("x", 2000)+`"`)
 	r.drainLog()
 	r.limitRecords("1000000")
 	r.ok("deadletters", "replay", "--topic", dead, "--all", "--dry-run")
