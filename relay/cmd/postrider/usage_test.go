@@ -36,7 +36,7 @@ var validArguments = map[string]string{
 	"inbox backfill": "--inbox g=sqlite:g.db", "inbox skip": "--group g e1", "inbox rename": "--group g --to h", "inbox drop": "--group g",
 	"inbox release": "--group g --key k --reason r", "keys add": "keys.json", "keys create": "new.json", "keys list": "keys.json",
 	"keys promote": "keys.json 1", "prune": "--set retention.dead=1h", "run": "--dry-run",
-	"schema apply": "--database-url sqlite:new.db", "trace": "e1",
+	"schema apply": "--database-url sqlite:new.db", "trace": "e1", "topics adopt": "t",
 }
 
 // usageErrors returns arguments that each make a command line invalid.

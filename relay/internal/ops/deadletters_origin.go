@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
+	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/encoder"
@@ -31,7 +32,7 @@ type origin struct {
 	compacts func() bool // whether record.json: auto does, which the payload column's type decides
 
 	partitioner partitioner.Name
-	growth      func(topic string) string // why a replay would put a key into another partition than the relay does
+	remembered  func(topic string) string
 }
 
 // OriginsOf takes one outbox or a list, and the cluster that has the topic.
@@ -62,19 +63,33 @@ func newOrigin(ctx context.Context, cfg *config.Config, kafka *cluster.Access, n
 	return &origin{name: name, router: cfg.Router(), encoder: cfg.Encoder(), compacts: sync.OnceValue(func() bool {
 		resolved, err := encoder.ResolveJSON(ctx, cfg, cfg.Encoder())
 		return err != nil || resolved.CompactJSON
-	}), partitioner: cmp.Or(partitioner.Name(cfg.Record.Partitioner), partitioner.Murmur2), growth: growthOf(ctx, &store.Target{Config: *cfg, Cluster: kafka})}
+	}), partitioner: cmp.Or(partitioner.Name(cfg.Record.Partitioner), partitioner.Murmur2), remembered: againstFacts(ctx, &store.Target{Config: *cfg, Cluster: kafka})}
 }
 
-func growthOf(ctx context.Context, cfg *store.Target) func(topic string) string {
+// againstFacts returns a function that says why what the outbox remembers forbids a replay to a topic.
+func againstFacts(ctx context.Context, cfg *store.Target) func(topic string) string {
+	check := func(topic string) (reason string, err error) {
+		known, err := store.ReadFacts(ctx, cfg)
+		if err != nil || cfg.FieldRules().Check(known.Fields()) != nil {
+			return "may predate field rules that this configuration lacks", err
+		}
+		err = cfg.Cluster.WithClient(ctx, func(client *kgo.Client) error {
+			found, err := facts.Describe(ctx, client, []string{topic})
+			if slices.ContainsFunc(found, known.Grown) {
+				reason = "would move its key, because its topic has partitions that are not adopted"
+			}
+			return err
+		})
+		return reason, err
+	}
 	var reasons sync.Map
 	return func(topic string) string {
 		reason, _ := reasons.LoadOrStore(topic, sync.OnceValue(func() string {
-			if grown, err := store.HasGrown(ctx, cfg, topic); err != nil {
-				return "cannot be checked against its topic's partition count: " + err.Error()
-			} else if grown {
-				return "would move its key, because its topic has partitions that are not adopted"
+			reason, err := check(topic)
+			if err != nil {
+				return "cannot be checked against the control topic: " + err.Error()
 			}
-			return ""
+			return reason
 		}))
 		return reason.(func() string)()
 	}
@@ -103,8 +118,8 @@ func (all Origins) Check(l *deadletters.Letter, r *kgo.Record) (reason, outbox s
 		likely, e.Topic = all, l.Topic
 	}
 	for _, o := range likely {
-		if reason = cmp.Or(reason, o.refusal(&e, r)); reason == "" && r.Key != nil {
-			reason = o.growth(l.Topic)
+		if reason = cmp.Or(reason, o.refusal(&e, r)); reason == "" {
+			reason = o.remembered(l.Topic)
 		}
 	}
 	if len(likely) > 1 {

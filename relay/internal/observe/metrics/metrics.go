@@ -52,7 +52,7 @@ func New(version, revision string, now func() condition.Condition) *Metrics {
 		owned: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_lanes_owned",
 			Help: "Lanes assigned to this relay; 0 unless relay.claim is lanes."}),
 		grown: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_grown_topics",
-			Help: "Topics with new partitions that get no keys until postrider topics adopt."}),
+			Help: "Topics with new partitions that get no keys until they are adopted."}),
 		fenced:    counter("outbox_fenced_total", "Lanes lost because the group session expired or a newer owner fenced this relay."),
 		throttle:  counter("outbox_kafka_throttle_seconds_total", "Sum of the pauses that Kafka imposed on the relay's producers for exceeding a quota."),
 		rebalance: counter("outbox_rebalances_total", "Rebalances of the relay group."),

@@ -2,11 +2,8 @@ package store
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
@@ -57,18 +54,4 @@ func CheckRules(ctx context.Context, cfg *Target) error {
 		return err
 	}
 	return cfg.FieldRules().Check(known.Fields())
-}
-
-// HasGrown reports whether a topic has partitions that the relays give no keys.
-func HasGrown(ctx context.Context, cfg *Target, topic string) (grown bool, err error) {
-	known, err := ReadFacts(ctx, cfg)
-	if err != nil {
-		return false, err
-	}
-	err = cfg.Cluster.WithClient(ctx, func(client *kgo.Client) error {
-		found, err := facts.Describe(ctx, client, []string{topic})
-		grown = slices.ContainsFunc(found, known.Grown)
-		return err
-	})
-	return grown, err
 }

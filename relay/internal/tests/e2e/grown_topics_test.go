@@ -232,9 +232,9 @@ func TestGrownTopic_RelaysCopyIsNotReplayedIntoAnotherPartition(t *testing.T) {
 	r.insertPaid("large", "k", `"`+strings.Repeat("x", 2000)+`"`)
 	r.drainLog()
 	r.limitRecords("1000000")
-	r.ok("deadletters", "replay", "--topic", dead, "--all", "--dry-run")
+	r.ok("deadletters", "replay", "--topic", dead, "--all", "--to-origin", "--dry-run")
 	r.growTopic(8)
-	stdout, stderr, _ := r.run("deadletters", "replay", "--topic", dead, "--all", "--yes")
+	stdout, stderr, _ := r.run("deadletters", "replay", "--topic", dead, "--all", "--to-origin", "--yes")
 	require.Contains(t, stdout+stderr, "would move its key")
 	require.Len(t, r.records(), manyKeys)
 }

@@ -82,7 +82,7 @@ var folders = strings.Fields(`text task share event record engine source kafka c
 	ops console run dev demo app cmd`)
 
 // kafkaLayers orders the packages under kafka in the same way. The others there are helpers, and come first.
-var kafkaLayers = strings.Fields("kafka kafka/settings kafka/progress kafka/conn kafka/topics kafka/control kafka/idempotent kafka/txn kafka/binding kafka/lanes kafka/cluster")
+var kafkaLayers = strings.Fields("kafka kafka/settings kafka/progress kafka/conn kafka/topics kafka/control kafka/facts kafka/idempotent kafka/txn kafka/binding kafka/lanes kafka/cluster")
 
 // backends are reached through package store by every folder above it, except the demo, which is tied to SQLite.
 var backends = strings.Fields("source/postgres source/mysql source/sqlite source/mysql/binlog source/postgres/pgwal source/cdc/parked source/table source/drivers")

@@ -39,7 +39,7 @@ const (
 	word   = `(?:[^\s;,()'"\\]|,[^\s;,()'"]|'[^']*'|\\')+`
 	value  = `(?:[^-\s;,()'"\\]|'[^']*')(?:` + word + `)?` // a word that is no flag
 
-	oneOutboxVerbs = "archive|compare|events|lanes|mode|partitions|prune|schema apply|source|trace|verify"
+	oneOutboxVerbs = "archive|compare|events|lanes|mode|partitions|prune|schema apply|source|topics|trace|verify"
 	otherVerbs     = "catalog|config print|config validate|connect-config|deadletters|doctor|inbox|plan|run|schema|status"
 )
 
