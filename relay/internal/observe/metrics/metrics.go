@@ -62,7 +62,7 @@ func New(version, revision string, now func() condition.Condition) *Metrics {
 		unknown: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "outbox_unknown_status_count",
 			Help: "Rows that are never sent because their status is NULL or not in outbox.states; counting stops at 1,000."}, nil),
 		credentials: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "outbox_credential_headers_total",
-			Help: "Headers of sent or dead events whose name suggests a credential, by whether they were kept out of Kafka."}, []string{"denied"}),
+			Help: "Credential headers of sent or dead events, by whether they were kept out of Kafka or are in record.headers.allow."}, []string{"denied"}),
 		counts: &cachedCounts{now: now},
 	}
 	info := prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_build_info",

@@ -115,7 +115,7 @@ class FailingKeysTest extends OnKafka {
         assertThat(Shares.of(new DriverManagerDataSource(), 1).connections().availablePermits()).isGreaterThan(1000);
     }
 
-    /** The serial collector leaves dead objects in up to 5% of the old generation, except in every fourth collection. */
+    /** The serial collector leaves dead objects in up to 5% of the old generation, except every fourth time. */
     private static long heap() {
         long least = Long.MAX_VALUE;
         for (int i = 0; i < 4; i++) {
