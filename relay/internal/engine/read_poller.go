@@ -148,11 +148,22 @@ func (p *poller) query(ctx context.Context, f event.Fetch) (got event.Fetched, e
 	}
 	evs = track(got.Events)
 	p.gate.AddBarriers(blockingRows(got.Doubts))
+	if err = p.checkPublishable(ctx, got); err != nil {
+		return got, evs, err
+	}
 	if err = p.redirect(ctx, evs); err == nil && p.gate.HasUnknownRetry(viewsOf(evs)) {
 		// Someone else made it due, perhaps with older rows of its key that a scan by retry time has yet to return.
 		_, err = p.reloadBlockingRows(ctx)
 	}
 	return got, evs, err
+}
+
+// checkPublishable fails if events that were just read must not be published yet.
+func (p *poller) checkPublishable(ctx context.Context, got event.Fetched) error {
+	if len(got.Events) == 0 || got.AwaitStandby == nil {
+		return nil
+	}
+	return got.AwaitStandby(ctx)
 }
 
 // logSweep reports events that polling should have found long ago.

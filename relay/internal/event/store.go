@@ -45,6 +45,9 @@ type Fetched struct {
 	// DueIn, no later than the first read that returns a later row of their key. Rows that are Busy or among Events are
 	// not reported. With ClaimRows, which keeps no order between relays, a Store need not report any.
 	Doubts []Doubt
+	// AwaitStandby, if set, must succeed before the events are published. It returns once a synchronous standby has them.
+	// PostgreSQL shows a commit that the standby lacks if its wait was canceled, or after a restart.
+	AwaitStandby func(context.Context) error
 }
 
 // Doubt is a FAILED, DEAD or SENDING row that blocks the later rows of its key.

@@ -43,6 +43,8 @@ type Backend interface {
 	Server() position.Server
 	// AwaitStandby is that of event.Store.
 	AwaitStandby(ctx context.Context) error
+	// StandbyWait returns event.Fetched.AwaitStandby for all that was read since the last call. It makes no request.
+	StandbyWait() func(context.Context) error
 	// LockRetention takes the lock that lets one process prune the table. It returns nil if another holds it.
 	LockRetention(ctx context.Context) (*Lock, error)
 	TableBytes(ctx context.Context) (int64, error)

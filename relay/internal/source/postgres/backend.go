@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -54,7 +53,7 @@ func (s *tableDriver) readAfter(ctx context.Context, first []stmt, query string,
 			}
 		}
 		return nil
-	}}, stmt{sql: "SELECT pg_postmaster_start_time()", read: s.observeServer}))
+	}}, stmt{sql: serverQuery, read: s.observeServer}))
 	if err != nil {
 		s.owner.Suspect()
 	}
@@ -62,11 +61,10 @@ func (s *tableDriver) readAfter(ctx context.Context, first []stmt, query string,
 }
 
 func (s *tableDriver) observeServer(rows pgx.Rows) error {
-	var started time.Time
-	_, err := pgx.ForEachRow(rows, []any{&started}, func() error {
-		s.moves.Observe(started.UnixMicro())
-		return nil
-	})
+	started, err := s.db.readServer(rows)
+	if err == nil {
+		s.moves.Observe(started)
+	}
 	return err
 }
 

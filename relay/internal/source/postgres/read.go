@@ -130,6 +130,10 @@ func (r *reader) Read(ctx context.Context, q pgscan.Request) (pgscan.Response, e
 	if watched {
 		stmts = append(stmts, r.sentinel.check(q.Forward.After))
 	}
+	stmts = append(stmts, stmt{sql: serverQuery, read: func(rows pgx.Rows) error {
+		_, err := r.db.readServer(rows)
+		return err
+	}})
 	if err := r.db.tx(ctx, stmts...); err != nil {
 		return pgscan.Response{}, fmt.Errorf("read due events: %w", err)
 	}

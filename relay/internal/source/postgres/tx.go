@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -23,11 +24,10 @@ const grace = pgconnect.Grace
 
 // These are the SQLSTATEs that the driver tells apart.
 const (
-	codeSerialization     = "40001"
-	codeDeadlock          = "40P01"
-	codePrivilege         = "42501"
-	codeUndefinedFunction = "42883"
-	codeLockNotAvailable  = "55P03"
+	codeSerialization    = "40001"
+	codeDeadlock         = "40P01"
+	codePrivilege        = "42501"
+	codeLockNotAvailable = "55P03"
 )
 
 // stmt is one statement of a transaction and what is done with its rows.
@@ -57,6 +57,8 @@ type db struct {
 	charset  *pgtable.Charset
 	patience time.Duration // with each statement; its own timeout and grace
 	busy     pids          // unknown behind a pooler
+	// unconfirmed is the start of the first server with a synchronous standby that was read since StandbyWait, or 0.
+	unconfirmed atomic.Int64
 }
 
 // tx runs the statements in one transaction, again if the server had to undo it because of another

@@ -64,3 +64,6 @@ func (*tableDriver) Literal(text string) string { return sqlitedialect.SQL.Liter
 
 // AwaitStandby implements db.Backend. A file has no standby.
 func (*tableDriver) AwaitStandby(context.Context) error { return nil }
+
+// StandbyWait implements db.Backend.
+func (*tableDriver) StandbyWait() func(context.Context) error { return nil }

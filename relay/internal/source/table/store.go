@@ -89,13 +89,16 @@ func (s *Store) FetchWithShortDelays(ctx context.Context, f event.Fetch) (got ev
 		return got, nil, err
 	}
 	began := time.Now()
+	s.db.StandbyWait() // Earlier reads may have been of another server.
 	if got, err = s.checkedScan(ctx, f); err != nil {
 		s.lookahead.EndAll() // Older rows of a waiting key may have been lost with the batch.
 		return got, nil, err
 	}
 	s.lookahead.lastFetch = time.Since(began)
 	got.Events, short = s.withoutCanceled(ctx, got.Events)
-	return s.held.End(got), short, nil
+	got = s.held.End(got)
+	got.AwaitStandby = s.db.StandbyWait()
+	return got, short, nil
 }
 
 // Settle implements event.Store.

@@ -112,6 +112,7 @@ func newConfig(o event.StoreOptions) (*pgx.ConnConfig, error) {
 	if config.ValidateConnect == nil {
 		config.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
 	}
+	config.OnNotice = noteCanceledWait
 	followPrimary(config, o.URL)
 	followFiles(config, o.URL)
 	return config, nil

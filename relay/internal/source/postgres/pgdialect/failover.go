@@ -21,7 +21,9 @@ const primaryQuery = `SELECT current_setting('server_version_num'), current_sett
 	(SELECT string_agg(slot_name, ', ' ORDER BY slot_name) FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary),
 	(SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'physical' AND catalog_xmin IS NOT NULL)::text,
 	(SELECT count(*) FROM pg_stat_replication r WHERE application_name NOT LIKE 'postrider%'
-		AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = r.pid AND slot_type = 'logical'))::text`
+		AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = r.pid AND slot_type = 'logical'))::text,
+	(SELECT 'GRANT EXECUTE ON FUNCTION ' || oid::regprocedure || ' TO ' || quote_ident(current_user) FROM pg_proc
+		WHERE proname = 'pg_logical_emit_message' AND proargtypes[2] = 'text'::regtype AND NOT has_function_privilege(oid, 'execute') LIMIT 1)`
 
 const ourSlots = `FROM pg_replication_slots s WHERE database = current_database() AND starts_with(slot_name, 'postrider_')`
 
@@ -42,6 +44,9 @@ func (p postgres) Failover(ctx context.Context, query db.Query, hosts []db.Stand
 		notes = append(notes, db.Asynchronous+"; to prevent that, set synchronous_standby_names")
 	} else if commit == "off" || commit == "local" {
 		add("synchronous_commit is "+commit+", so commits do not wait for the synchronous standby", "for the relay and for every service that writes events, set synchronous_commit = on")
+	}
+	if grant := r[8].String; synchronous != "" && grant != "" {
+		add("this user may not execute pg_logical_emit_message, so the relay cannot wait for the synchronous standby, and can publish events that it lacks", grant)
 	}
 	switch {
 	case !position:

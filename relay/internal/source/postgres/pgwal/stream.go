@@ -20,6 +20,8 @@ type stream struct {
 	session *session
 	stop    context.CancelCauseFunc
 	done    chan struct{}
+	// unconfirmed is why a batch that has left the buffer was not returned. Nothing may follow it.
+	unconfirmed error
 }
 
 func (l *walLog) Open(ctx context.Context, after cdc.Position) (cdc.Stream, error) {
