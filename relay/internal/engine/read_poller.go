@@ -20,6 +20,7 @@ type poller struct {
 	maxKeys int // With this many blocked keys, new events are no longer read.
 	log     *slog.Logger
 	hooks   event.Hooks
+	check   func(context.Context, []*event.Event) error // See Options.CheckRead.
 
 	// These set the pause between reads; see read_pause.go.
 	interval   time.Duration // The longest idle pause.
@@ -59,7 +60,7 @@ func newPoller(o Options, store event.Store, w *owner, g *gate.Gate, s *spread, 
 		store: store, owner: w, gate: g, spread: s, interval: o.PollInterval, maxKeys: o.MaxBlockedKeys,
 		log: o.Logger, hooks: o.Hooks, wake: wake, more: true, adaptive: o.AdaptivePolling, spacing: o.BatchInterval,
 		sent: make(chan struct{}, 1), errorDelay: retryDelay{first: 100 * time.Millisecond, longest: 3 * time.Second},
-		claimsRows: o.Claim == event.ClaimRows,
+		claimsRows: o.Claim == event.ClaimRows, check: o.CheckRead,
 	}
 }
 
@@ -160,7 +161,15 @@ func (p *poller) query(ctx context.Context, f event.Fetch) (got event.Fetched, e
 
 // checkPublishable fails if events that were just read must not be published yet.
 func (p *poller) checkPublishable(ctx context.Context, got event.Fetched) error {
-	if len(got.Events) == 0 || got.AwaitStandby == nil {
+	if len(got.Events) == 0 {
+		return nil
+	}
+	if p.check != nil {
+		if err := p.check(ctx, got.Events); err != nil {
+			return err
+		}
+	}
+	if got.AwaitStandby == nil {
 		return nil
 	}
 	return got.AwaitStandby(ctx)

@@ -34,6 +34,9 @@ type Options struct {
 	// always uses its own flow.
 	SpreadFrom int
 
+	// CheckRead, if set, must pass before the events of a read are sent. Otherwise they are read again.
+	CheckRead func(context.Context, []*event.Event) error
+
 	Router record.Router
 	Encode record.Encoder
 	Retry  event.Backoff

@@ -78,8 +78,9 @@ func (a *app) assembleMarking(ctx context.Context, table *openTable) (*assembly,
 		}
 		parts.drainTasks = append(parts.drainTasks, keepBinding)
 	}
+	numbers := a.guardNumbers(table, parts)
 	o, probed := parts.options, a.probes(table.Queue())
-	o.Hooks = a.observers(table, parts.site)
+	o.Hooks = a.observers(table, append(numbers, parts.site)...)
 	o.BacklogBatch = a.backlogBatch()
 	o.AdaptivePolling = o.AdaptivePolling && !probed // The probe notices the next event more cheaply.
 	for _, flow := range parts.Flows {
@@ -100,12 +101,13 @@ func (a *app) assembleLogOnly(ctx context.Context, table *openTable) (*assembly,
 	if err != nil {
 		return nil, err
 	}
+	numbers := a.guardNumbers(table, parts)
 	o := parts.options
 	// The site observes only the engine. It keeps the last row that was published, and the log has a position instead.
-	o.Hooks = a.observers(table, parts.site)
+	o.Hooks = a.observers(table, append(numbers, parts.site)...)
 	flow := table.reader.Attach(ctx, parts.Group, parts.Flows[0], o.UntilDrained, logrelay.Options{
 		Router: o.Router, Encode: o.Encode, Batch: a.backlogBatch(), BatchBytes: o.BatchBytes, BatchInterval: o.BatchInterval,
-		Hooks: a.observers(table), Logger: o.Logger, Attempts: &a.logAttempts, OnParked: func() { parts.engine.Wake() },
+		Hooks: a.observers(table, numbers...), CheckRead: o.CheckRead, Logger: o.Logger, Attempts: &a.logAttempts, OnParked: func() { parts.engine.Wake() },
 	})
 	// The reader parks a key's events while one of them is unmarked, so a busy key might otherwise never leave the parked table.
 	o.PromptMarks = true

@@ -22,6 +22,7 @@ type catalog struct {
 	predicates string
 	readers    string // descriptions of what may read the table from the change log
 	neighbors  string // table and column, for the other tables of the schema
+	updates    string // text that names each column which the database may change when a row is updated
 	now        string
 }
 
@@ -46,6 +47,8 @@ var postgresCatalog = catalog{
 		UNION ALL SELECT 'replication slot ' || slot_name FROM pg_replication_slots WHERE database = current_database() AND plugin <> 'pgoutput'`,
 	neighbors: `SELECT relname, attname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid
 		WHERE nspname = $1 AND relname <> $2 AND relkind IN ('r', 'p') AND NOT relispartition AND attnum > 0 AND NOT attisdropped ORDER BY 1, attnum`,
+	updates: `SELECT pg_get_triggerdef(t.oid) || prosrc FROM pg_trigger t JOIN pg_proc p ON p.oid = tgfoid
+		WHERE tgrelid = ` + pgTable + ` AND tgtype & 16 <> 0`,
 	now: `SELECT to_char(now(), 'YYYY-MM-DD HH24:MI:SS')`,
 }
 
@@ -59,7 +62,10 @@ var mysqlCatalog = catalog{
 	checks: `SELECT CONCAT('CHECK ', check_clause) FROM information_schema.table_constraints JOIN information_schema.check_constraints USING (constraint_schema, constraint_name)
 		WHERE table_schema = ? AND table_name = ?`,
 	neighbors: `SELECT table_name, column_name FROM information_schema.columns WHERE table_schema = ? AND table_name <> ? ORDER BY 1, ordinal_position`,
-	now:       `SELECT CONCAT(NOW())`,
+	updates: `SELECT text FROM (SELECT table_schema s, table_name t, CONVERT(column_name USING utf8mb4) text FROM information_schema.columns WHERE extra LIKE '%on update%'
+		UNION ALL SELECT event_object_schema, event_object_table, CONVERT(action_statement USING utf8mb4) FROM information_schema.triggers WHERE event_manipulation = 'UPDATE') u
+		WHERE s = ? AND t = ?`,
+	now: `SELECT CONCAT(NOW())`,
 }
 
 var sqliteCatalog = catalog{
@@ -71,6 +77,7 @@ var sqliteCatalog = catalog{
 	checks:     `SELECT sql FROM sqlite_master WHERE type = 'table' AND name = ?2`,
 	predicates: `SELECT substr(sql, instr(upper(sql), 'WHERE')) FROM pragma_index_list(?2, ?1) JOIN sqlite_master USING (name) WHERE partial`,
 	neighbors:  `SELECT m.name, c.name FROM sqlite_master m, pragma_table_info(m.name, ?1) c WHERE m.type = 'table' AND m.name <> ?2 AND m.rootpage > 0 ORDER BY 1, cid`,
+	updates:    `SELECT sql FROM sqlite_master WHERE type = 'trigger' AND tbl_name = ?2 AND sql LIKE '%update%'`,
 	now:        `SELECT datetime()`,
 }
 

@@ -88,6 +88,7 @@ func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 	in.snapshot(ctx)
 	in.denyCredentials()
 	in.deletions()
+	in.timeEventIDs(ctx)
 	cfg, m, err := in.resolve(true)
 	in.checkLargeObjects(ctx, m)
 	if err == nil {

@@ -22,7 +22,7 @@ func TestWarnsOnlyOfEventIDsThatCanComeBack(t *testing.T) {
 		columns, row string
 		warns        bool
 	}{
-		{"id INTEGER PRIMARY KEY", "1", true},
+		{"id INTEGER PRIMARY KEY", "1", false}, // The relay stops instead.
 		{"id BIGINT PRIMARY KEY", "1", true},
 		{"tenant TEXT, id BIGINT, PRIMARY KEY (tenant, id)", "'a', 1", true},
 		{"id INTEGER PRIMARY KEY AUTOINCREMENT", "1", false},

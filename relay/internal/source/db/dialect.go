@@ -213,6 +213,8 @@ type diagnostics interface {
 	LogRetention(ctx context.Context, query Query) (problems []Problem, notes []string, err error)
 	// IDRange reports an integer id that is close to its limit.
 	IDRange(ctx context.Context, query Query, table, column string) ([]Problem, error)
+	// Counter reads the counter that numbers a column, as it is now.
+	Counter(ctx context.Context, query Query, table, column string) (Counter, error)
 	// HiddenCascades returns a warning if the user lacks the privileges to see what a DELETE cascades to.
 	HiddenCascades(ctx context.Context, query Query, table, user string) string
 	// Explain starts a statement that returns a query's plan, with any row estimates as JSON.

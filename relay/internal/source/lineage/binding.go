@@ -40,6 +40,7 @@ func Merge(stored, own Binding) Binding {
 	}
 	merged := *own.Origin
 	merged.Addresses = joinDigests(merged.Addresses, stored.Origin.Addresses)
+	merged.Numbers = merged.Numbers.With(stored.Origin.Numbers)
 	if was := stored.Origin; was.Last != (position.Witness{}) && was.LastAt >= merged.LastAt {
 		merged.Last, merged.LastAt = was.Last, was.LastAt
 	}
@@ -53,7 +54,8 @@ func Merge(stored, own Binding) Binding {
 func (b Binding) Covers(own Binding) bool {
 	was, now := b.origin(), own.origin()
 	return position.SameTable(b.Table, own.Table) && b.NoLanes == own.NoLanes && b.Sample == own.Sample &&
-		was.SameServer(now) && was.Instance == now.Instance && was.Handover == now.Handover && hasDigests(was.Addresses, now.Addresses)
+		was.SameServer(now) && was.Instance == now.Instance && was.Handover == now.Handover && hasDigests(was.Addresses, now.Addresses) &&
+		was.Numbers.Near(now.Numbers)
 }
 
 // Lane is the binding in one lane's offset metadata.

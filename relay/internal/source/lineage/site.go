@@ -70,11 +70,12 @@ type Site struct {
 	// published is an event that own does not show yet, because hashing each one would slow the relay down.
 	published   struct{ row, id, aggregate string }
 	needsSample bool
+	numbers     position.Numbers // Own shows them only after current.
 }
 
 // NewSite makes no request. identity is the table's.
 func NewSite(identity string, o Options) *Site {
-	return &Site{Options: o, own: Binding{Table: identity, NoLanes: o.NoLanes}}
+	return &Site{Options: o, own: Binding{Table: identity, NoLanes: o.NoLanes}, numbers: position.Numbers{Prefix: position.Digest(o.EventIDPrefix)}}
 }
 
 // Refresh asks the server, and reports whether it is another one than before, or has gone down or come up.
@@ -133,6 +134,7 @@ func (s *Site) Adopt(bound Binding) {
 	bound.Origin = &origin
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.numbers = s.numbers.With(origin.Numbers)
 	s.own = Merge(bound, s.current())
 }
 
@@ -167,6 +169,10 @@ func (s *Site) current() Binding {
 		origin.Last, origin.LastAt = position.WitnessOf(e.row, e.id, e.aggregate), max(time.Now().UnixMilli(), origin.LastAt+1)
 		s.own.Origin, e.row = &origin, ""
 	}
+	if s.own.Origin != nil && s.numbers.Published > 0 && s.own.Origin.Numbers != s.numbers {
+		origin := *s.own.Origin
+		origin.Numbers, s.own.Origin = s.numbers, &origin
+	}
 	return s.own
 }
 
@@ -181,6 +187,9 @@ func (s *Site) Rebound(d Decision) Binding {
 	origin.Addresses, origin.Handover = was.Addresses, position.Handover{From: was.Handover.From, To: s.Addresses.recorded}
 	if d.Relation > Successor && d.Bound.Origin != nil {
 		origin.Handover.From = was.Process()
+	}
+	if position.SameNames(d.Bound.Table, own.Table) { // A table that was restored or recreated has the same consumers.
+		origin.Numbers = origin.Numbers.With(was.Numbers)
 	}
 	if own.Origin = &origin; d.Relation == Another {
 		return own

@@ -45,9 +45,6 @@ type topicSearch struct {
 // Searcher returns a starting relay's lineage.Options.Search, which gives up after limit.
 func Searcher(cfg *Target, q Queue, locate Locator, limit time.Duration, log *slog.Logger) func(context.Context, lineage.Decision) error {
 	return func(ctx context.Context, d lineage.Decision) error {
-		if d.Bound.Origin != nil {
-			warnOfReusedIDs(ctx, cfg, q, d.Bound.Origin.Last, log)
-		}
 		return topicSearch{cfg: cfg, q: q, locate: locate, limit: limit, log: log, found: markInto(q, new(0))}.run(ctx, d.Search)
 	}
 }

@@ -68,6 +68,7 @@ func (s *Store) SQL() *sqlstore.Admin {
 	created := s.kind(a.Columns.CreatedAt) // Text may or may not have an offset.
 	a.ZoneAssumed = !s.options.Table.Own && s.options.Table.TimeZone == "" && (created == db.KindLocalTime || created == db.KindText)
 	s.layout.describe(a)
+	a.IDCounter = s.idCounter(a.Query)
 	a.ReadArchived = (&archiveReader{s, map[time.Time]time.Time{}}).read
 	a.Name, a.Quote, a.Param = s.Table, s.sql.Quote, s.sql.Param // These depend on neither the layout nor the driver's plan.
 	return a

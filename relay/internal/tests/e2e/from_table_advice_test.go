@@ -51,54 +51,6 @@ func (r *rig) numberedOutbox(payloadType string) {
 		", sent_at DATETIME, created_at DATETIME DEFAULT CURRENT_TIMESTAMP)")
 }
 
-func TestFromTable_AdviceOnEmptyingKeepsEventIDsUnique(t *testing.T) {
-	t.Parallel()
-	runbook, err := os.ReadFile("../../../../docs/runbook.md")
-	require.NoError(t, err)
-	eachDatabase(t, []string{onMySQL}, func(t *testing.T, r *rig) {
-		r.numberedOutbox("text")
-		publish := func() (log string) {
-			for range 2 {
-				r.written++
-				r.exec(fmt.Sprintf(`INSERT INTO outbox (aggregate_id, payload) VALUES ('k', '{"n":%d}')`, r.written))
-			}
-			return r.drainLog()
-		}
-		truncate, raise := "TRUNCATE outbox", "`(ALTER TABLE outbox AUTO_INCREMENT.*?)`"
-		switch r.server {
-		case onPostgres:
-			truncate, raise = "TRUNCATE outbox RESTART IDENTITY", "`(SELECT setval.*?'outbox'.*?)`"
-		case onSQLite:
-			truncate, raise = "DELETE FROM outbox", "`(INSERT INTO sqlite_sequence.*?)`"
-		}
-		const wentBack = "row ids seem to have gone back"
-		empty := r.advised(r.adoptTable(), `as duplicates; .*?use ((?:DELETE|TRUNCATE) [^;]+);`)
-		publish()
-		r.exec(empty)
-		require.NotContains(t, publish(), wentBack)
-
-		r.exec(truncate)
-		r.set("outbox.event_id_prefix", "second:")
-		publish()
-
-		if r.exec(truncate); r.server == onSQLite {
-			r.exec("DROP TABLE outbox; CREATE TABLE outbox (id INTEGER PRIMARY KEY AUTOINCREMENT, aggregate_id, payload, sent_at DATETIME, created_at DATETIME)")
-		}
-		r.exec(r.advised(string(runbook), raise))
-		require.NotContains(t, publish(), wentBack)
-		ids := map[string]bool{}
-		for _, record := range r.records() {
-			ids[header(record, "event_id")] = true
-		}
-		require.Len(t, ids, r.written)
-
-		if r.exec(truncate); r.server == onSQLite {
-			r.exec("DELETE FROM sqlite_sequence")
-		}
-		require.Regexp(t, wentBack+".*event_id_prefix", publish())
-	})
-}
-
 func TestFromTable_StopsAtLargeObjectsUntilTheyAreConverted(t *testing.T) {
 	t.Parallel()
 	const payload = `{"n":"longer than the column, 中文"}`

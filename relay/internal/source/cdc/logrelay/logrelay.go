@@ -52,8 +52,8 @@ const (
 	SnapshotNever
 )
 
-// Options configures a Relay. All fields but Attempts, BatchInterval, FirstBatch, ThrottledSince, Snapshot and OnDrained
-// are required.
+// Options configures a Relay. All fields but Attempts, BatchInterval, CheckRead, FirstBatch, ThrottledSince, Snapshot and
+// OnDrained are required.
 type Options struct {
 	Name       string // outbox.name
 	Log        cdc.Log
@@ -68,6 +68,8 @@ type Options struct {
 	Attempts   *attempts.Counter
 	// BatchInterval is engine.Options.BatchInterval.
 	BatchInterval time.Duration
+	// CheckRead is engine.Options.CheckRead.
+	CheckRead func(context.Context, []*event.Event) error
 	// FirstBatch is the size from which a backlog's batches grow to Batch, and ThrottledSince takes them back to it.
 	FirstBatch     int
 	ThrottledSince func(time.Time) bool

@@ -17,6 +17,9 @@ func (s *session) publish(ctx context.Context, batch cdc.Batch) (size int64, err
 		return 0, nil
 	}
 	defer s.update(func(t *Status) { t.InFlight = 0 })
+	if err := s.checkRead(ctx, batch.Changes); err != nil {
+		return 0, err
+	}
 	if err := s.refreshBlocked(ctx, batch.Changes); err != nil {
 		return 0, err
 	}
@@ -53,6 +56,17 @@ func (s *session) publish(ctx context.Context, batch cdc.Batch) (size int64, err
 		}
 		limit = s.term.NextWriteBytes(bytes)
 	}
+}
+
+func (s *session) checkRead(ctx context.Context, changes []cdc.Change) error {
+	if s.o.CheckRead == nil {
+		return nil
+	}
+	events := make([]*event.Event, len(changes))
+	for i, c := range changes {
+		events[i] = c.Event
+	}
+	return s.o.CheckRead(ctx, events)
 }
 
 // prefix returns the leading changes that fit the limit, and at least one.

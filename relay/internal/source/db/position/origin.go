@@ -29,6 +29,7 @@ type Origin struct {
 	// Server keeps its value, because the bindings of 0.4.0 have only that.
 	Instance string   `json:"instance,omitempty"`
 	Handover Handover `json:"handover,omitzero"`
+	Numbers  Numbers  `json:"numbers,omitzero"`
 }
 
 // Handover is recorded by a command that binds an outbox name, and lasts until a relay has started.

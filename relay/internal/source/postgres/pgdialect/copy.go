@@ -37,10 +37,7 @@ func (postgres) Insert(table string, columns []string, rows [][]string) string {
 }
 
 func (p postgres) ReserveID(ctx context.Context, query db.Query, exec db.Exec, table, column string, id int64) error {
-	rows, err := query(ctx, fmt.Sprintf(`SELECT coalesce(pg_get_serial_sequence($1::text, $2::text)::regclass::oid, (
-			SELECT min(s.seqrelid) FROM pg_attribute a JOIN pg_attrdef f ON (f.adrelid, f.adnum) = (a.attrelid, a.attnum)
-			JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid JOIN pg_sequence s ON s.seqrelid = d.refobjid
-			WHERE a.attrelid = $1::text::regclass AND a.attname = $2::text))::text
+	rows, err := query(ctx, fmt.Sprintf(`SELECT `+sequenceOf+`::text
 		WHERE coalesce((SELECT max(%s) FROM %s), 0) < %d`, p.Quote(column), table, id), table, column)
 	if err != nil || len(rows) == 0 || !rows[0][0].Valid {
 		return err

@@ -205,6 +205,8 @@ func (r *row) eval(s *source, quoted bool) ([]byte, error) {
 	case s.op == opPending:
 		value = pendingValue(s.text, value)
 	case value == nil:
+	case s.op == opMicros:
+		value = micros(value)
 	case s.op == opLastSegment:
 		value, _, _ = bytes.Cut(value, []byte("?"))
 		value = bytes.TrimRight(value, "/")

@@ -22,10 +22,11 @@ func (r *resolver) extras(m *Mapping) {
 	}
 }
 
-// IsExtra reports whether a column is one of event.Table.ExtraColumns. A MySQL TIMESTAMP among them is to be read as
-// microseconds since 1970, because its text depends on the session's time zone.
+// IsExtra reports whether a column is one of event.Table.ExtraColumns, or an argument of micros. A MySQL TIMESTAMP among them
+// is to be read as microseconds since 1970, because its text depends on the session's time zone.
 func (m *Mapping) IsExtra(name string) bool {
-	return slices.ContainsFunc(m.extras, func(x extra) bool { return x.input >= 0 && m.Inputs[x.input] == name })
+	return slices.ContainsFunc(m.extras, func(x extra) bool { return x.input >= 0 && m.Inputs[x.input] == name }) ||
+		slices.ContainsFunc(m.sources[:], func(s *source) bool { return m.readsMicros(s, name) })
 }
 
 // withExtras appends the extra columns, in place of any row headers that pose as them.

@@ -29,6 +29,14 @@ func (m *Mapping) numericColumn(s *source, isNumber func(string) bool) string {
 	return cmp.Or(columns...)
 }
 
+// IDColumn returns the column whose value is the whole event id, or "".
+func (m *Mapping) IDColumn() string {
+	if s := m.sources[EventID]; s != nil && s.plain() && s.input >= 0 {
+		return m.Inputs[s.input]
+	}
+	return ""
+}
+
 // GlobalIDs reports whether the event ids are CAP's message ids, which its consumers rely on as unique across services.
 func (m *Mapping) GlobalIDs() bool {
 	c, preset := m.Table.Columns, Presets["cap"].Columns

@@ -21,9 +21,10 @@ const (
 	opText        = "text"
 	opBase64      = "base64"
 	opJSONObject  = "json_object"
+	opMicros      = "micros"
 )
 
-var functions = []string{opCoalesce, opLastSegment, opText, opBase64, opJSONObject}
+var functions = []string{opCoalesce, opLastSegment, opText, opBase64, opJSONObject, opMicros}
 
 // source says where a record field comes from.
 type source struct {

@@ -32,6 +32,9 @@ type Admin struct {
 	Instant   func(column string) string // PostgreSQL: the column as timestamptz, which compares faster than Micros
 	SQLState  func(error) string
 
+	// IDCounter is nil unless the event ids are the numbers that the database gives to rows. Only a store's SQL method sets it.
+	IDCounter func(context.Context) (db.Counter, error)
+
 	// ReadArchived fills in an event's fields, times and receipt. Only a store's SQL method sets it.
 	ReadArchived func(context.Context, ArchivedRow) (event.EventRow, error)
 
