@@ -71,5 +71,5 @@ func (*tableDriver) Literal(text string) string { return quote(text) }
 // AwaitStandby implements db.Backend. It waits for nothing.
 func (*tableDriver) AwaitStandby(context.Context) error { return nil }
 
-// StandbyWait implements db.Backend. With AFTER_SYNC, a row is not visible before a replica has it.
+// StandbyWait implements db.Backend. Only a write would wait for a replica, and the relay may have nothing to write to.
 func (*tableDriver) StandbyWait() func(context.Context) error { return nil }

@@ -61,9 +61,11 @@ func TestStandby_MarkCountsOnlyOnceItIsReplicated(t *testing.T) {
 		r.awaitCount("status = 'SENT'", 1)
 		require.Zero(t, p.stop())
 		r.insert(2, 1)
-		r.servers("down", "b")
+		lock := r.holdTransaction("SELECT 1 FROM outbox_events FOR UPDATE") // The marks wait until the standby is down.
 		p = r.start("run")
 		r.await("the events", func() bool { return len(r.records()) == 3 })
+		r.servers("down", "b")
+		require.NoError(t, lock.Rollback())
 		r.awaitWaitingCommit()
 		// A commit whose client has given up becomes visible, as after the relay's own timeout.
 		r.exec("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
