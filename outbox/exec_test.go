@@ -57,7 +57,7 @@ func TestWriter_Exec_ParametersFollow(t *testing.T) {
 	if !strings.HasSuffix(tx.queries[0], "VALUES ($3, $4, $5, $6, $7, $8, $9, $10)) UPDATE t SET a = $1 WHERE b = $2") {
 		t.Errorf("got %s", tx.queries[0])
 	}
-	if want := []any{7, 8, "e-1", "Order", "o-71", "OrderCreated", nil, nil, []byte(`{"a":1}`), nil}; !reflect.DeepEqual(tx.args[0], want) {
+	if want := []any{7, 8, "e-1", "Order", "o-71", "OrderCreated", nil, nil, `{"a":1}`, nil}; !reflect.DeepEqual(tx.args[0], want) {
 		t.Errorf("got %v", tx.args[0])
 	}
 	if extra := args[:3]; extra[2] != nil {

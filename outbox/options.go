@@ -84,7 +84,8 @@ type Options struct {
 	// Required are the columns that take no NULL. The product's own table has none of these.
 	Required Required
 
-	// PayloadType is the payload column's type. Defaults to Bytes.
+	// PayloadType is the payload column's type. Defaults to Bytes, but without it the product's own table on
+	// PostgreSQL may also have json. Only if it is set is an unsuitable payload refused before the INSERT.
 	PayloadType ColumnType
 
 	// HeadersType is the type of the headers column, which takes a JSON object. Defaults to JSON on

@@ -75,8 +75,11 @@ func (t *table) payloadRemedy(err error) string {
 	const notText, wrongType = "22021", "42804"
 	switch pg := pgerror.Of(err); {
 	case t.PayloadType == Bytes && (pg.Code == notText || strings.HasPrefix(pg.Routine, "json_")):
-		return "if the outbox's payload column is json, set Options.PayloadType to outbox.JSON\n" +
-			"for payloads that are not JSON, create the table with --payload bytes"
+		const binary = "for payloads that are not JSON, create the table with --payload bytes, or with schema.Layout{Payload: outbox.Bytes}"
+		if t.anyType {
+			return binary
+		}
+		return "if the outbox's payload column is json, set Options.PayloadType to outbox.JSON\n" + binary
 	case t.PayloadType == JSON && pg.Code == wrongType && strings.Contains(pg.Message, t.columns[payloadField]):
 		return "if the outbox's payload column is bytea, leave Options.PayloadType unset"
 	}

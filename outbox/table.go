@@ -37,6 +37,7 @@ type table struct {
 	Options
 	dialect   Dialect
 	name      string // as the options give it, for messages
+	quoted    string
 	parts     []string
 	columns   [fieldCount]string // "" where the table has none
 	prefix    string             // INSERT INTO t (a, b) VALUES
@@ -45,6 +46,7 @@ type table struct {
 	single    string // the whole statement for one row, the usual case
 	json      *jsonLimits
 	own       bool          // It has the columns that Postrider creates.
+	anyType   bool          // Its payload may be json or bytea; see bindAny.
 	scheduled *table        // the same table with notBeforeField; nil if it has no such column
 	precision time.Duration // of that column
 }
@@ -55,6 +57,7 @@ type row struct {
 	bytes int
 	args  [fieldCount]any
 
+	convert    bool   // See bindAny.
 	derivedFor *Event // It is set if the id comes from a handler's cause.
 }
 
@@ -84,9 +87,9 @@ func newTable(d Dialect, o Options, scheduled bool) table {
 		names = append(names, d.QuoteIdent(column))
 		t.suffix += ", " + o.Set[column]
 	}
-	quoted, _ := d.QuoteTable(o.Table)
-	t.prefix = "INSERT INTO " + quoted + " (" + strings.Join(names, ", ") + ") VALUES "
-	t.single = t.insertText(1, 0)
+	t.quoted, _ = d.QuoteTable(o.Table)
+	t.prefix = "INSERT INTO " + t.quoted + " (" + strings.Join(names, ", ") + ") VALUES "
+	t.single = t.insertText(1, 0, false)
 	return t
 }
 
@@ -113,20 +116,22 @@ func (t *table) fit(rows []row, params int) int {
 // insert returns the statement for rows and its arguments, which follow so many other parameters.
 func (t *table) insert(rows []row, params int) (query string, args []any) {
 	args = make([]any, 0, len(rows)*len(t.fields))
+	// All rows are converted or none, because a text for each combination would flood the driver's statement cache.
+	convert := slices.ContainsFunc(rows, func(r row) bool { return r.convert })
 	for i := range rows {
 		for _, f := range t.fields {
 			args = append(args, rows[i].args[f])
 		}
 	}
-	if len(rows) == 1 && params == 0 {
+	if len(rows) == 1 && params == 0 && !convert {
 		return t.single, args
 	}
-	return t.insertText(len(rows), params), args
+	return t.insertText(len(rows), params, convert), args
 }
 
 // insertText needs few casts: every driver leaves a parameter's type to the server, which takes the
 // column's, whatever the query mode.
-func (t *table) insertText(rows, params int) string {
+func (t *table) insertText(rows, params int, convert bool) string {
 	var b strings.Builder
 	b.Grow(len(t.prefix) + rows*(len(t.fields)*8+len(t.suffix)+4))
 	b.WriteString(t.prefix)
@@ -146,6 +151,10 @@ func (t *table) insertText(rows, params int) string {
 			}
 			if t.dialect != Postgres {
 				b.WriteByte('?')
+				continue
+			}
+			if f == payloadField && convert {
+				b.WriteString(t.convertedPayload("$" + strconv.Itoa(params)))
 				continue
 			}
 			b.WriteByte('$')

@@ -44,6 +44,9 @@ func (t *table) row(e *Event, traceparent, tracestate string) (r row, fault *Val
 	if r.args[payloadField], fault = t.payload(payload); fault != nil {
 		return r, fault
 	}
+	if t.anyType {
+		r.args[payloadField], r.convert = bindAny(payload)
+	}
 	headers, fault := t.headers(e.Headers, traceparent, tracestate)
 	if fault != nil {
 		return r, fault

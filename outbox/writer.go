@@ -20,12 +20,13 @@ type Writer struct {
 // at once, and every Write returns them without touching the transaction.
 func New(dialect Dialect, options Options) *Writer {
 	own := options.Columns.own()
+	anyType := own && dialect == Postgres && options.PayloadType == ""
 	options = options.WithDefaults(dialect)
 	if err := options.check(dialect); err != nil {
 		return &Writer{err: fmt.Errorf("configure outbox writer: %w", err)}
 	}
 	w := &Writer{table: newTable(dialect, options, false), trace: options.TraceContext}
-	w.table.own = own
+	w.table.own, w.table.anyType = own, anyType
 	w.table.schedule(own)
 	return w
 }

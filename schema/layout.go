@@ -20,8 +20,8 @@ type Layout struct {
 	OutboxTable string
 
 	// Payload is the type of the outbox's payload column: outbox.Bytes, Text, JSON or, on PostgreSQL, JSONB.
-	// Give writers the same outbox.Options.PayloadType. Apply returns a *PayloadError if the table exists with
-	// another type; Status does not compare types. Empty means Bytes for a new table and any type for an existing one.
+	// Apply returns a *PayloadError if the table exists with another type; Status does not compare types. Empty means
+	// any type for an existing table. A new one then gets JSON on PostgreSQL, and Bytes elsewhere.
 	Payload outbox.ColumnType
 
 	// Partitioned creates the outbox with partitions by id range, on PostgreSQL, MySQL and MariaDB. Event ids are then

@@ -13,7 +13,7 @@ func TestLayout_DefaultNamePrintsTheFilesUnchanged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := (Layout{OutboxTable: "outbox_events"}).Print(d, Outbox); err != nil || !strings.HasPrefix(got, string(want)) {
+		if got, err := (Layout{OutboxTable: "outbox_events", Payload: outbox.Bytes}).Print(d, Outbox); err != nil || !strings.HasPrefix(got, string(want)) {
 			t.Errorf("%s: %v\n%s", d, err, got)
 		}
 	}

@@ -56,12 +56,15 @@ func (l Layout) validatePayload(d outbox.Dialect) error {
 
 // retypePayload gives the payload column of a migration file the requested type.
 func (c catalogue) retypePayload(sql string) string {
-	definition, ok := payloadTypes[c.dialect][c.payload]
+	payload := c.payload
+	if payload == "" && c.dialect == outbox.Postgres { // A bytea column would misread a string's backslashes.
+		payload = outbox.JSON
+	}
+	definition, ok := payloadTypes[c.dialect][payload]
 	if !ok {
 		return sql
 	}
-	sql = payloadComment.ReplaceAllString(sql,
-		"-- payload holds "+string(c.payload)+". Go writers set outbox.Options.PayloadType to match.\n${1}")
+	sql = payloadComment.ReplaceAllString(sql, "-- payload holds "+string(payload)+".\n${1}")
 	return payloadColumn.ReplaceAllString(sql, "${1}"+definition+",")
 }
 

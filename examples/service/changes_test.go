@@ -57,7 +57,7 @@ func TestGuide_ConcurrentChangesAreWrittenInTheOrderOfTheirCommits(t *testing.T)
 	}
 
 	var events []string
-	require.NoError(t, pool.QueryRow(ctx, `SELECT array_agg(coalesce(convert_from(payload, 'UTF8')::json ->> 'note', event_type) ORDER BY id)
+	require.NoError(t, pool.QueryRow(ctx, `SELECT array_agg(coalesce(payload ->> 'note', event_type) ORDER BY id)
 		FROM outbox_events`).Scan(&events))
 	require.Equal(t, []string{"OrderPlaced", "x", "xx", "xxx", "xxxx", "OrderDeleted"}, events)
 }

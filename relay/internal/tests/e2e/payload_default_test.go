@@ -49,10 +49,10 @@ func (r *rig) payloadColumn(table string) string {
 	return r.column("SELECT atttypid::regtype::text FROM pg_attribute WHERE attname = 'payload' AND attrelid = '" + table + "'::regclass")[0]
 }
 
-func TestPayloadDefault_LeavesAnExistingTableAndTheLibrarysAlone(t *testing.T) {
+func TestPayloadDefault_LeavesAnExistingTableAlone(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onPostgres)
-	_, err := schema.Apply(t.Context(), r.db, outbox.Postgres)
+	_, err := schema.Layout{Payload: outbox.Bytes}.Apply(t.Context(), r.db, outbox.Postgres)
 	require.NoError(t, err)
 	r.ownTable()
 	r.exec(r.ok("schema", "print"))
@@ -121,8 +121,9 @@ func TestPayloadDefault_GoWriterArrivesUnchangedOrNamesPayloadType(t *testing.T)
 		{outbox.Bytes, "", pgx.QueryExecModeExec, binary, ""},
 		{outbox.JSONB, outbox.JSON, pgx.QueryExecModeExec, "[1]", ""},
 		{outbox.Text, outbox.JSON, pgx.QueryExecModeCacheStatement, awkwardJSON, ""},
-		{outbox.JSON, "", pgx.QueryExecModeExec, awkwardJSON, "set Options.PayloadType to outbox.JSON"},
-		{outbox.JSON, "", pgx.QueryExecModeSimpleProtocol, awkwardJSON, "set Options.PayloadType to outbox.JSON"},
+		{outbox.JSON, "", pgx.QueryExecModeExec, awkwardJSON, ""},
+		{outbox.JSON, "", pgx.QueryExecModeSimpleProtocol, awkwardJSON, ""},
+		{outbox.JSON, outbox.Bytes, pgx.QueryExecModeExec, awkwardJSON, "set Options.PayloadType to outbox.JSON"},
 		{outbox.JSON, "", pgx.QueryExecModeCacheStatement, "text", "--payload bytes"},
 		{outbox.JSON, "", pgx.QueryExecModeCacheStatement, binary, "--payload bytes"},
 		{outbox.Bytes, outbox.JSON, pgx.QueryExecModeCacheStatement, `"C:\\new"`, "leave Options.PayloadType unset"},

@@ -165,7 +165,7 @@ func (b *base) mysqlDSN(params url.Values) string {
 // apply makes the product's own tables.
 func (b *base) apply(t testing.TB) *base {
 	t.Helper()
-	_, err := schema.Apply(t.Context(), b.DB, b.dialect)
+	_, err := schema.Layout{Payload: outbox.Bytes}.Apply(t.Context(), b.DB, b.dialect)
 	require.NoError(t, err)
 	return b
 }
