@@ -35,7 +35,7 @@ func newBed(ctx context.Context, s settings) (*bed, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := schema.Apply(ctx, b.db, b.dialect); err != nil {
+	if _, err := (schema.Layout{Payload: outbox.Bytes}).Apply(ctx, b.db, b.dialect); err != nil {
 		b.close()
 		return nil, fmt.Errorf("apply schema: %w", err)
 	}

@@ -120,7 +120,7 @@ func (t *tenancy) create(ctx context.Context, n int) error {
 		if _, err := t.db.ExecContext(ctx, "CREATE SCHEMA "+tenant.name); err != nil {
 			return err
 		}
-		if _, err := (schema.Layout{OutboxTable: tenant.name + ".outbox_events"}).Apply(ctx, t.db, t.dialect, schema.Outbox); err != nil {
+		if _, err := (schema.Layout{OutboxTable: tenant.name + ".outbox_events", Payload: outbox.Bytes}).Apply(ctx, t.db, t.dialect, schema.Outbox); err != nil {
 			return err
 		}
 		name := t.name + "-" + tenant.name

@@ -136,7 +136,10 @@ const articleDDL = `CREATE TABLE outbox_events (
 	next_retry_at TIMESTAMP NOT NULL DEFAULT NOW(), created_at TIMESTAMP NOT NULL DEFAULT NOW(), sent_at TIMESTAMP NULL);
 CREATE INDEX idx_outbox_status_next_retry ON outbox_events(status, next_retry_at, id);`
 
-func ownDDL() string { return schema.Print(outbox.Postgres) }
+func ownDDL() string {
+	ddl, _ := schema.Layout{Payload: outbox.Bytes}.Print(outbox.Postgres)
+	return ddl
+}
 
 // layoutOf is one shape of table for the suite.
 type shape struct {

@@ -14,7 +14,7 @@ import (
 
 func TestPartitions_ReadsAndMarksSkipClosedPartitions(t *testing.T) {
 	t.Parallel()
-	ddl, err := schema.Layout{Partitioned: true}.Print(outbox.Postgres)
+	ddl, err := schema.Layout{Partitioned: true, Payload: outbox.Bytes}.Print(outbox.Postgres)
 	require.NoError(t, err)
 	executedScan := regexp.MustCompile(`"Relation Name": "(outbox_events_p\d+)",[^{}]*"Actual Loops": [1-9]`)
 	eachServer(t, func(t *testing.T, url string) {

@@ -36,7 +36,7 @@ func openWithSchema(t *testing.T, dialect outbox.Dialect, driver, source string)
 	db, err := sql.Open(driver, source)
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
-	_, err = schema.Apply(t.Context(), db, dialect)
+	_, err = schema.Layout{Payload: outbox.Bytes}.Apply(t.Context(), db, dialect)
 	require.NoError(t, err)
 	return db
 }

@@ -42,7 +42,7 @@ func inTransaction(db *sql.DB, f func(*sql.Tx) error) error {
 }
 
 func (w *world) createOutbox() *outbox.Writer {
-	_, err := schema.Apply(w.t.Context(), w.db, w.dialect, schema.Outbox)
+	_, err := schema.Layout{Payload: outbox.Bytes}.Apply(w.t.Context(), w.db, w.dialect, schema.Outbox)
 	require.NoError(w.t, err)
 	return outbox.New(w.dialect, outbox.Options{})
 }

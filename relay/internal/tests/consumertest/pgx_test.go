@@ -47,7 +47,7 @@ func TestPgxHandler_CommitsItsWorkAndFollowUpsWithTheInboxRow(t *testing.T) {
 			t.Run(fmt.Sprint(mode, "/", batch), func(t *testing.T) {
 				t.Parallel()
 				w := mixed(t, servers[0], 1)
-				_, err := schema.Apply(t.Context(), w.db, w.dialect, schema.Outbox)
+				_, err := schema.Layout{Payload: outbox.Bytes}.Apply(t.Context(), w.db, w.dialect, schema.Outbox)
 				require.NoError(t, err)
 				w.produce(append(w.events(0, 0, 6, "a", "b"), w.events(0, 0, 6, "a", "b")...)...)
 				pool, writer := w.pool("&default_query_exec_mode="+mode), outboxpgx.New(outbox.Options{})

@@ -65,7 +65,7 @@ func (d *database) createSchema(t testing.TB, name string) *database {
 
 func (d *database) createTables(t testing.TB) {
 	t.Helper()
-	_, err := schema.Apply(t.Context(), d.DB, d.dialect)
+	_, err := schema.Layout{Payload: outbox.Bytes}.Apply(t.Context(), d.DB, d.dialect)
 	require.NoError(t, err)
 	for _, statement := range []string{
 		"CREATE TABLE counters (k VARCHAR(64) PRIMARY KEY, n BIGINT NOT NULL)",
