@@ -57,7 +57,7 @@ def tables(db):
 @on(every=False)
 def test_two_revisions_and_a_downgrade_keep_the_events(db, project):
     project.models("orders")
-    assert "create_postrider_tables(version=2)" in project.migrate()
+    assert 'create_postrider_tables(version=2, payload="json")' in project.migrate()
     db.postrider("schema", "status")
     db.execute(INSERT)
     command.check(project.config)
@@ -176,13 +176,13 @@ def test_an_outbox_under_another_name_is_never_dropped_but_a_similar_table_is(db
 @on(every=False)
 def test_a_named_outbox_gets_one_revision(db, project):
     project.models("orders", outbox="shop_outbox")
-    assert "create_postrider_tables(version=2, outbox='shop_outbox')" in project.migrate()
+    assert "create_postrider_tables(version=2, outbox='shop_outbox', payload=" in project.migrate()
     command.check(project.config)
     db.postrider("schema", "status", "--set", "outbox.table=shop_outbox")
     assert "outbox_events" not in tables(db)
 
     project.models("orders", outbox="other_outbox")
-    assert """(version=2, only="outbox", outbox='other_outbox')""" in project.migrate()
+    assert """(version=2, only="outbox", outbox='other_outbox', payload="json")""" in project.migrate()
     assert {"shop_outbox", "other_outbox"} <= tables(db)
 
 

@@ -55,7 +55,7 @@ def test_create_all_makes_what_schema_apply_makes(db, new_database):
     db.run(metadata.create_all)
     db.run(metadata.create_all)
     applied = new_database(db.server, db.observer.url.drivername)
-    applied.postrider("schema", "apply", "--payload", "bytes")
+    applied.postrider("schema", "apply")
     assert catalog(db) == catalog(applied)
     status = json.loads(db.postrider("schema", "status", "-o", "json"))
     assert (status["installed"], status["missing"]) == (_schema.VERSION, [])
@@ -129,7 +129,7 @@ def test_a_named_outbox_is_what_schema_apply_makes_and_needs_its_name_only_once(
     add_tables(metadata, outbox=name)
     metadata.create_all(db.observer)
     applied = new_database(db.server, db.observer.url.drivername)
-    applied.postrider("schema", "apply", "--payload", "bytes", "--set", f"outbox.table={name}")
+    applied.postrider("schema", "apply", "--set", f"outbox.table={name}")
     assert catalog(db) == catalog(applied)
 
     handlers.on("T", dict)(lambda *_: None)

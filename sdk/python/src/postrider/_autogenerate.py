@@ -17,7 +17,7 @@ from sqlalchemy import Connection, Table, inspect, text
 
 from . import _schema
 from ._names import DEFAULT_OUTBOX
-from ._tables import STAND_IN
+from ._tables import PAYLOAD, STAND_IN
 from .migrations import create_postrider_tables
 
 log = logging.getLogger("alembic.autogenerate.postrider")
@@ -35,6 +35,7 @@ _LAST: dict[str, Any] = {"priority": _PRIORITY.LAST} if _PRIORITY else {}
 class _CreateTables(MigrateOperation):
     only: _schema.Part | None
     outbox: str
+    payload: _schema.Payload = "json"
 
     def reverse(self) -> MigrateOperation:
         return _KeepTables(self)
@@ -56,7 +57,9 @@ def _render_upgrade(context: AutogenContext, operation: _CreateTables) -> str:
     context.imports.add(f"from postrider.migrations import {_FUNCTION}")
     only = f', only="{operation.only}"' if operation.only else ""
     named = operation.only != "inbox" and operation.outbox != DEFAULT_OUTBOX
-    return f"{_FUNCTION}(version={_schema.VERSION}{only}{f', outbox={operation.outbox!r}' if named else ''})"
+    outbox = f", outbox={operation.outbox!r}" if named else ""
+    payload = f', payload="{operation.payload}"' if operation.only != "inbox" else ""
+    return f"{_FUNCTION}(version={_schema.VERSION}{only}{outbox}{payload})"
 
 
 @renderers.dispatch_for(_KeepTables)
@@ -93,15 +96,15 @@ def _compare(context: AutogenContext, upgrade: UpgradeOps, _: object) -> None:
     # The revisions decide and not this database, where `postrider dev` may have made tables that production lacks.
     if not (scripts := context.migration_context.script):
         return
-    names = [table.fullname for table in stand_ins if table.info[STAND_IN] == "outbox"]
+    payloads = {table.fullname: table.info[PAYLOAD] for table in stand_ins if table.info[STAND_IN] == "outbox"}
     created = set(_parts_in_revisions(scripts))
     # A name that is computed, as in a loop over tenants, can be any.
-    missing = [name for name in names if created.isdisjoint({("outbox", name), ("outbox", None)})]
-    inbox = len(names) < len(stand_ins) and ("inbox", None) not in created
+    missing = [name for name in payloads if created.isdisjoint({("outbox", name), ("outbox", None)})]
+    inbox = len(payloads) < len(stand_ins) and ("inbox", None) not in created
     if inbox and len(missing) == 1:
-        upgrade.ops.insert(0, _CreateTables(None, missing[0]))
+        upgrade.ops.insert(0, _CreateTables(None, missing[0], payloads[missing[0]]))
     else:
-        upgrade.ops[:0] = [_CreateTables("outbox", name) for name in missing]
+        upgrade.ops[:0] = [_CreateTables("outbox", name, payloads[name]) for name in missing]
         upgrade.ops[:0] = [_CreateTables("inbox", DEFAULT_OUTBOX)] if inbox else []
 
 

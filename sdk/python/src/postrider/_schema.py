@@ -4,7 +4,7 @@ import hashlib
 import re
 from collections.abc import Iterator
 from importlib.resources import files
-from typing import Literal
+from typing import Literal, get_args
 
 from sqlalchemy import DDL, Connection, TableClause, inspect
 
@@ -12,6 +12,7 @@ from ._database import Database
 from ._names import DEFAULT_OUTBOX, quoted
 
 Part = Literal["outbox", "inbox"]
+Payload = Literal["json", "bytes"]
 
 VERSION = 2
 VERSION_TABLE = "postrider_schema"
@@ -29,7 +30,14 @@ def files_of(database: Database, part: Part) -> dict[int, str]:
     return dict(sorted((int(match[1]), file.read_text("utf-8")) for match, file in named if match))
 
 
-def statements(database: Database, part: Part, outbox: TableClause, version: int = VERSION) -> Iterator[DDL]:
+def check_payload(payload: Payload) -> None:
+    if payload not in get_args(Payload):
+        raise ValueError(f'payload is {payload!r}; use "json" or "bytes"')
+
+
+def statements(
+    database: Database, part: Part, outbox: TableClause, payload: Payload, version: int = VERSION
+) -> Iterator[DDL]:
     """Returns one statement at a time, because some drivers take no more. Running them twice changes nothing."""
     texts = [sql for number, sql in files_of(database, part).items() if number <= version]
     if part == "outbox":
@@ -37,6 +45,8 @@ def statements(database: Database, part: Part, outbox: TableClause, version: int
         texts.append((files(__package__) / "sql" / "audit" / audit).read_text("utf-8"))
     for sql in texts:
         code = "".join(line for line in sql.splitlines(keepends=True) if not line.lstrip().startswith("--"))
+        if payload == "json":  # Only PostgreSQL has bytea, which would misread a string's backslashes.
+            code = re.sub(r"^(    payload +)BYTEA,", r"\1JSON,", code, flags=re.MULTILINE)
         # Only a semicolon at the end of a line ends a statement, because comments contain others.
         for statement in re.split(r";$", code, flags=re.MULTILINE)[:-1]:
             yield ddl(relocated(statement.strip(), database, outbox) if part == "outbox" else statement.strip())

@@ -12,10 +12,12 @@ from ._names import DECLARED, DEFAULT_OUTBOX, declared_for, for_text, outbox_on
 
 # This key of Table.info marks a stand-in, and names its part.
 STAND_IN = "postrider"
+# This key has the type of a new outbox's payload.
+PAYLOAD = "postrider_payload"
 _INBOX, _PARKED = "inbox_events", "inbox_parked"
 
 
-def add_tables(metadata: MetaData, *, outbox: str = DEFAULT_OUTBOX) -> None:
+def add_tables(metadata: MetaData, *, outbox: str = DEFAULT_OUTBOX, payload: _schema.Payload = "json") -> None:
     """Adds the outbox and the inbox to your metadata, so that create_all, drop_all and Alembic take care of them.
 
     The metadata gains the outbox, inbox_events and inbox_parked without columns, which is enough for a test fixture
@@ -23,7 +25,9 @@ def add_tables(metadata: MetaData, *, outbox: str = DEFAULT_OUTBOX) -> None:
 
     Args:
         outbox: The relay's outbox.table, as table or schema.table. The writer and the test helpers then use it too.
+        payload: The payload type of a new outbox on PostgreSQL. "bytes" takes any format, as other databases do.
     """
+    _schema.check_payload(payload)
     schema, _, table = outbox.rpartition(".")
     reserved = {_schema.VERSION_TABLE, *_schema.TABLES["outbox"], *_schema.TABLES["inbox"]} - {DEFAULT_OUTBOX}
     if not table or table.lower() in reserved or "." in schema or len(table.encode()) > 63:
@@ -32,7 +36,7 @@ def add_tables(metadata: MetaData, *, outbox: str = DEFAULT_OUTBOX) -> None:
         raise ValueError(f"this metadata already has the outbox {earlier}; call add_tables once")
     DECLARED.setdefault(outbox, WeakSet()).add(metadata)
     if outbox not in metadata.tables:
-        _add_stand_in(metadata, "outbox", table, schema)
+        _add_stand_in(metadata, "outbox", table, schema).info[PAYLOAD] = payload
     if _INBOX not in metadata.tables:
         inbox = _add_stand_in(metadata, "inbox", _INBOX)
         if _PARKED not in metadata.tables:  # It is created with inbox_events.
@@ -57,7 +61,8 @@ _skip_stand_in = skipping(lambda ddl: isinstance(ddl, CreateTable) and STAND_IN 
 
 def _create(stand_in: Table, connection: Connection, **_: object) -> None:
     outbox = outbox_on(connection, stand_in.fullname)
-    for statement in _schema.statements(database_of(connection.dialect), stand_in.info[STAND_IN], outbox):
+    part, payload = stand_in.info[STAND_IN], stand_in.info.get(PAYLOAD, "json")
+    for statement in _schema.statements(database_of(connection.dialect), part, outbox, payload):
         connection.execute(statement)
     # SQLAlchemy is about to create the stand-in itself. A mock engine only prints that, and takes no listeners.
     if isinstance(connection, Connection) and not event.contains(connection, "before_execute", _skip_stand_in):

@@ -61,7 +61,7 @@ public final class PostriderAutoConfiguration {
     @ConditionalOnSingleCandidate(DataSource.class)
     @DependsOnDatabaseInitialization
     Schema postriderSchema(DataSource dataSource, PostriderProperties properties) {
-        return new Schema(dataSource, properties.initializeSchema(), properties.schema());
+        return new Schema(dataSource, properties.initializeSchema(), properties.schema(), properties.payloadType());
     }
 
     /** With this property, Boot may declare only Kafka's transaction manager, under which every write would fail. */

@@ -31,6 +31,7 @@ import org.springframework.util.StringUtils;
  * @param consumers further consumer groups, by name
  * @param schema the schema of the outbox and inbox tables, if it is not the connection's default
  * @param initializeSchema when to create the outbox and inbox tables at the start; "embedded" means on H2
+ * @param payloadType the payload type of an outbox that is created on PostgreSQL; "bytes" takes any format
  */
 @ConfigurationProperties(prefix = "postrider", ignoreUnknownFields = false)
 record PostriderProperties(
@@ -48,13 +49,16 @@ record PostriderProperties(
         String keyFile,
         @DefaultValue Map<String, Further> consumers,
         String schema,
-        @DefaultValue("embedded") InitializeSchema initializeSchema) {
+        @DefaultValue("embedded") InitializeSchema initializeSchema,
+        @DefaultValue("json") PayloadType payloadType) {
 
     enum OnFailure { DEAD_LETTER, SKIP, HOLD }
 
     enum Start { EARLIEST, LATEST }
 
     enum InitializeSchema { EMBEDDED, ALWAYS, NEVER }
+
+    enum PayloadType { JSON, BYTES }
 
     /** What is null comes from the top level. The settings that can pass over events never do. */
     record Further(

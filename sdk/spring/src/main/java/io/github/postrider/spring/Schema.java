@@ -3,6 +3,7 @@ package io.github.postrider.spring;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.github.postrider.spring.PostriderProperties.InitializeSchema;
+import io.github.postrider.spring.PostriderProperties.PayloadType;
 import java.io.IOException;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -22,7 +23,8 @@ import org.springframework.util.Assert;
  * Creates the tables from the files that {@code postrider schema apply} runs. It waits until all other beans exist,
  * because Flyway refuses to begin its history in a schema that already has tables.
  */
-record Schema(DataSource dataSource, InitializeSchema when, String schema) implements SmartInitializingSingleton {
+record Schema(DataSource dataSource, InitializeSchema when, String schema, PayloadType payloadType)
+        implements SmartInitializingSingleton {
     private record Part(String file, List<String> tables) {}
 
     // This is the lock of `postrider schema apply`. IF NOT EXISTS can fail when replicas start together.
@@ -99,8 +101,11 @@ record Schema(DataSource dataSource, InitializeSchema when, String schema) imple
     }
 
     /** Only a semicolon at the end of a line ends a statement, because comments contain others. */
-    private static List<String> statements(String file) throws IOException {
+    private List<String> statements(String file) throws IOException {
         String text = new ClassPathResource("schema/" + file, Schema.class).getContentAsString(UTF_8);
+        if (payloadType == PayloadType.JSON) { // Only PostgreSQL has bytea, which would misread a string's backslashes.
+            text = text.replaceFirst("(?m)^(    payload +)BYTEA,", "$1JSON,");
+        }
         return List.of(text.replaceAll("(?m)^\\s*--.*", "").strip().split("(?m);$"));
     }
 }

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import io.github.postrider.spring.PostriderProperties.InitializeSchema;
+import io.github.postrider.spring.PostriderProperties.PayloadType;
 import io.github.postrider.spring.Servers.Scratch;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
@@ -134,6 +135,7 @@ class AnotherServerTest extends OnKafka {
         assumeTrue(System.getenv("POSTRIDER_TEST_" + server) != null);
         Database other = kind == Database.POSTGRES ? kind : Database.MARIADB;
         standby = Servers.create(other, server, service.database().name());
-        new Schema(standby.jdbc().getDataSource(), InitializeSchema.ALWAYS, null).afterSingletonsInstantiated();
+        new Schema(standby.jdbc().getDataSource(), InitializeSchema.ALWAYS, null, PayloadType.JSON)
+                .afterSingletonsInstantiated();
     }
 }

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.github.postrider.spring.PostriderProperties.InitializeSchema;
+import io.github.postrider.spring.PostriderProperties.PayloadType;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
 import io.github.postrider.spring.test.TestEvents;
@@ -48,7 +49,8 @@ class OtherSchemaTest extends OnKafka {
     void withoutItTheErrorsSayWhereTheTablesAre() {
         start(List.of(), "postrider.initialize-schema=never");
         consumer.stop();
-        new Schema(service.bean(DataSource.class), InitializeSchema.ALWAYS, "shop").afterSingletonsInstantiated();
+        new Schema(service.bean(DataSource.class), InitializeSchema.ALWAYS, "shop", PayloadType.JSON)
+                .afterSingletonsInstantiated();
         String advice = "it is in the schema shop; if that is this service's, set postrider.schema";
         assertThatThrownBy(() -> service.inTransaction(() -> service.outbox().write("Order", "1", "Lost", null)))
                 .hasMessageContaining(advice);

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.github.postrider.spring.PostriderProperties.InitializeSchema;
+import io.github.postrider.spring.PostriderProperties.PayloadType;
 import io.github.postrider.spring.Servers.Scratch;
 import java.time.Duration;
 import java.util.List;
@@ -80,7 +81,7 @@ class SchemaTest {
     }
 
     private static void create(JdbcTemplate jdbc, InitializeSchema when) {
-        new Schema(jdbc.getDataSource(), when, null).afterSingletonsInstantiated();
+        new Schema(jdbc.getDataSource(), when, null, PayloadType.JSON).afterSingletonsInstantiated();
     }
 
     private static List<String> catalog(Scratch database) {
@@ -96,9 +97,6 @@ class SchemaTest {
 
     private static String postrider(Scratch database, String command) throws Exception {
         var builder = new ProcessBuilder(Servers.variable("POSTRIDER_TEST_BINARY"), "schema", command);
-        if (command.equals("apply")) {
-            builder.command().add("--payload=bytes");
-        }
         builder.environment().clear();
         builder.environment().put("POSTRIDER_DATABASE_URL", database.url());
         Process process = builder.redirectErrorStream(true).start();

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.alibaba.druid.pool.DruidDataSource;
 import io.github.postrider.spring.PostriderProperties.InitializeSchema;
+import io.github.postrider.spring.PostriderProperties.PayloadType;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
 import java.sql.Connection;
@@ -35,7 +36,8 @@ class StrictServersTest extends OnKafka {
         @Bean
         DruidDataSource dataSource(@Value("${spring.datasource.url}") String url) throws SQLException {
             // The wall refuses the schema's files, as it does most migrations.
-            new Schema(new DriverManagerDataSource(url), InitializeSchema.ALWAYS, null).afterSingletonsInstantiated();
+            new Schema(new DriverManagerDataSource(url), InitializeSchema.ALWAYS, null, PayloadType.JSON)
+                    .afterSingletonsInstantiated();
             var pool = new DruidDataSource();
             pool.setUrl(url);
             pool.setFilters("wall");
