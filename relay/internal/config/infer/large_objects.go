@@ -84,7 +84,11 @@ func (in *inference) keepFlags(c *column) string {
 	flags := ignoreFlag(c)
 	for _, s := range in.Settings {
 		if strings.HasPrefix(s.Key, columnKeys) && s.Text() == c.name {
-			flags += " " + setFlag(s.Key, c.name)
+			value := c.name
+			if s.Key == columnKeys+"payload" { // Otherwise the relay would reject the numbers too.
+				value = "text(" + value + ")"
+			}
+			flags += " " + setFlag(s.Key, value)
 		}
 	}
 	return flags

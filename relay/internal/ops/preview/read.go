@@ -66,6 +66,9 @@ func (p *previewer) readStore(ctx context.Context) error {
 		if abandoned[row.Row] { // a relay takes it over at once
 			row.State, row.NextRetryAt = event.StateNew, time.Time{}
 		}
+		if err := outbox.Queue().RejectLargeObjects(ctx, &row.Event); err != nil {
+			return err
+		}
 		p.add(row)
 		return nil
 	})

@@ -72,6 +72,7 @@ type Queue interface {
 	retention.Table
 	Diagnoses() diagnosis.List
 	Refusals(ctx context.Context) ([]preflight.Refusal, error)
+	RejectLargeObjects(ctx context.Context, events ...*event.Event) error
 	Identity(ctx context.Context) (string, error)
 	Server() position.Server
 	DiagnoseTimeZone(ctx context.Context, previous string) (found *diagnosis.Diagnosis, marker string, err error)

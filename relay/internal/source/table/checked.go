@@ -13,6 +13,11 @@ func (s *Store) CheckFetches(check func(context.Context) error) { s.afterScan = 
 
 func (s *Store) checkedScan(ctx context.Context, f event.Fetch) (event.Fetched, error) {
 	got, err := s.plan.Scanner.Fetch(ctx, f)
+	if err == nil {
+		if err = s.RejectLargeObjects(ctx, got.Events...); err != nil {
+			return event.Fetched{}, errors.Join(err, s.Rescan(ctx))
+		}
+	}
 	if s.afterScan != nil {
 		if refusal := s.afterScan(ctx); refusal != nil {
 			return event.Fetched{}, errors.Join(refusal, s.Rescan(ctx)) // The scan has moved past the events.

@@ -106,7 +106,7 @@ func TestFromTable_AcceptsNumbersThatAreNotAllLargeObjects(t *testing.T) {
 
 	r.exec("DELETE FROM outbox WHERE payload <> '7'")
 	_, stderr, _ := r.run("config", "init", "--from-table", r.table)
-	warnings := r.adoptTable(strings.Fields(r.advised(stderr, `real values, add (.*)`))...)
+	warnings := r.adoptTable(strings.Fields(strings.ReplaceAll(r.advised(stderr, `real values, add (.*)`), "'", ""))...)
 	require.Contains(t, warnings, "1 of 1 sampled values of aggregate_id", "a key can match by chance, so it stops nothing")
 	r.drainLog()
 	require.Equal(t, []string{"7"}, r.recordValues())

@@ -29,6 +29,8 @@ type decoder struct {
 	commit    pglogrepl.LSN // of the current transaction; 0 between transactions
 	last      cdc.Position  // after its latest insert
 
+	objects     largeObjects
+	xid         uint32    // of the current transaction
 	committedAt time.Time // of the current transaction
 	row         [][]byte  // reused
 }
@@ -65,7 +67,7 @@ func (d *decoder) message(ctx context.Context, x pglogrepl.XLogData) (err error)
 			return err
 		}
 		d.commit, d.last = msg.FinalLSN, position{origin: d.from.origin, lsn: msg.FinalLSN}.encode()
-		d.committedAt = msg.CommitTime
+		d.xid, d.committedAt = msg.Xid, msg.CommitTime
 		d.out.behind.Store(x.ServerTime.Sub(msg.CommitTime) > behindAfter)
 	case *pglogrepl.CommitMessage:
 		d.commit = 0
@@ -122,6 +124,11 @@ func (d *decoder) insert(ctx context.Context, x pglogrepl.XLogData) error {
 	e, err := d.mapper.event(ctx, d.row, d.committedAt, x.ServerTime)
 	if e == nil {
 		return err
+	}
+	if d.mapper.largeObjects {
+		if err := d.objects.check(ctx, d.log, d.xid, e); err != nil {
+			return err
+		}
 	}
 	written, err := d.mapper.written(ctx, e, d.row, d.committedAt)
 	if err != nil {

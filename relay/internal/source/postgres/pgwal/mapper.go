@@ -75,17 +75,18 @@ func (f field) value(dst []byte, row [][]byte) ([]byte, error) {
 // mapper turns rows in PostgreSQL's text format into events, for one version of the table.
 type mapper struct {
 	*mapping.Log
-	width       int
-	charset     *pgtable.Charset
-	times       *timeParser
-	fields      []field // of Log.Read
-	id          []field
-	createdAt   field
-	sentAt      field
-	due         field
-	dueTimes    *timeParser
-	updatedAt   field
-	updateTimes *timeParser
+	width        int
+	charset      *pgtable.Charset
+	times        *timeParser
+	fields       []field // of Log.Read
+	id           []field
+	createdAt    field
+	sentAt       field
+	due          field
+	dueTimes     *timeParser
+	updatedAt    field
+	updateTimes  *timeParser
+	largeObjects bool // see mayHoldLargeObjects
 
 	values, buffers [][]byte // reused from row to row
 }
@@ -127,6 +128,7 @@ func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) 
 	for _, name := range m.ID {
 		m.id = append(m.id, find(name))
 	}
+	m.largeObjects = m.mayHoldLargeObjects()
 	return m, nil
 }
 

@@ -92,6 +92,14 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 		batch []*event.Event
 		size  int64
 	)
+	flush := func() error {
+		if m.largeObjects {
+			if err := l.rejectLargeObjects(ctx, batch...); err != nil {
+				return err
+			}
+		}
+		return emit(batch)
+	}
 	for rows.NextRow() {
 		if m == nil {
 			if m, err = l.newMapper(t, resultColumns(rows.FieldDescriptions())); err != nil {
@@ -106,7 +114,7 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 			continue
 		}
 		if batch, size = append(batch, e), size+e.Size(); len(batch) == snapshotEvents || size >= snapshotBytes {
-			if err := emit(batch); err != nil {
+			if err := flush(); err != nil {
 				return err
 			}
 			batch, size = nil, 0
@@ -115,7 +123,7 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 	if _, err := rows.Close(); err != nil || len(batch) == 0 {
 		return err
 	}
-	return emit(batch)
+	return flush()
 }
 
 // lockUnchanged fails if the table was rewritten after the snapshot was taken, which would make it look empty.
