@@ -40,6 +40,7 @@ type Index struct {
 	Name            string
 	Columns         []string
 	Unique, Partial bool
+	Predicate       string // of a partial index, in SQL (PostgreSQL)
 }
 
 // Kind is a class of column types.

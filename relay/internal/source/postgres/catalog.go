@@ -209,10 +209,10 @@ func (c *catalog) readSequences(ctx context.Context, conn *pgx.Conn) error {
 }
 
 func (c *catalog) readIndexes(ctx context.Context, conn *pgx.Conn) (err error) {
-	fields := func(x *backend.Index) []any { return []any{&x.Columns, &x.Partial, &x.Unique} }
+	fields := func(x *backend.Index) []any { return []any{&x.Columns, &x.Partial, &x.Unique, &x.Predicate} }
 	c.indexes, err = selectAll(ctx, conn, fields, `SELECT ARRAY(SELECT coalesce(a.attname::text, '') FROM unnest(x.indkey[0:x.indnkeyatts - 1]) WITH ORDINALITY k(n, o)
 			LEFT JOIN pg_attribute a ON a.attrelid = x.indrelid AND a.attnum = k.n AND k.n > 0 ORDER BY k.o),
-		x.indpred IS NOT NULL, x.indisunique
+		x.indpred IS NOT NULL, x.indisunique, coalesce(pg_get_expr(x.indpred, x.indrelid), '')
 		FROM pg_index x JOIN pg_class i ON i.oid = x.indexrelid JOIN pg_am m ON m.oid = i.relam
 		WHERE x.indrelid = $1::oid AND x.indisvalid AND m.amname = 'btree'`, c.oid)
 	return err

@@ -92,7 +92,7 @@ func (s *Store) checkMapped(c *checks) {
 	if c.lacksOnlyPrivileges() && !s.hasCompanion {
 		c.run("table.privileges", true, s.ensureCompanion)
 	}
-	s.adviseIndex()
+	s.adviseIndex(c.ctx)
 }
 
 func (s *Store) usage(reason, fix string) error {

@@ -123,14 +123,12 @@ func (s *Store) hasTies(ctx context.Context, columns []string) (tied bool, err e
 }
 
 // adviseIndex names the index that spares each pass a scan of the sent rows.
-func (s *Store) adviseIndex() {
+func (s *Store) adviseIndex(ctx context.Context) {
 	marker := s.m.Columns.Status
 	if s.m.Marker == mapping.ByNullTime {
 		marker = s.m.Columns.SentAt
 	}
-	if marker == "" || s.deletes() || slices.ContainsFunc(s.Indexes, func(x db.Index) bool {
-		return x.Partial || slices.Index(x.Columns, marker) == 0
-	}) {
+	if marker == "" || s.deletes() || slices.ContainsFunc(s.Indexes, func(x db.Index) bool { return s.findsUnsent(ctx, x, marker) }) {
 		return
 	}
 	parts := companionParts(s.Table)
