@@ -83,11 +83,9 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 	case s.options.ReadOnly:
 		return nil
 	case preflight.Reporting(ctx):
-		if s.sql.Traits().HidesTables && s.beyondBasic() {
-			// Whether or not it exists, a relay could not read it.
-			if denied := event.AsSetup(s.checkPrivilege(ctx, companionPrivileges, s.companion, "SELECT * FROM "+s.companion)); denied != nil {
-				denied.Fix = "unless it exists, " + createCompanion + denied.Fix
-				return denied
+		if s.beyondBasic() {
+			if err := s.checkCompanionCreatable(ctx); err != nil {
+				return err
 			}
 		}
 		s.warn("its companion table %s does not exist; a relay creates it if allowed to, or run: postrider schema apply", s.companion)
