@@ -26,6 +26,7 @@ var causes = map[string]string{
 	"table.ids":                 "rows cannot be read in insertion order",
 	"table.id-range":            "inserts will fail when the ids run out",
 	"table.index":               "the table lacks an index that the relay needs",
+	"table.other-schema":        "a table of the outbox's name in another schema has unsent events",
 	"table.time-zone":           "the table's times may be misread",
 	"table.warning":             "the table may alter or hide events",
 	"log.setup":                 "the change log cannot be read",
