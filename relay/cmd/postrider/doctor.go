@@ -62,6 +62,7 @@ func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
 	if err != nil {
 		return err
 	}
+	o.Namesakes = &store.Namesakes{Entries: c.outbox.shared.Load().Outboxes()}
 	if len(loaded.Outboxes()) > 0 {
 		return c.doctorAll(ctx, loaded, o)
 	}

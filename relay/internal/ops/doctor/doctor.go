@@ -34,6 +34,7 @@ type Options struct {
 	Listed    bool               // under outboxes, so commands need --outbox
 	Tailing   int                // outboxes of the configuration that read the log of this one's server
 	Capacity  *Capacity          // collects the needs of a list, in place of a note for each outbox
+	Namesakes *store.Namesakes   // nil leaves other schemas alone
 	Ignore    []string           // findings to report as notes
 	Relays    []condition.Status // as in /api/v1/status; fetched from http.listen if nil
 
@@ -129,6 +130,7 @@ func (d *doctor) outbox(ctx context.Context) {
 	}
 	d.check(ctx, "table.open", d.refusals)
 	d.check(ctx, "events.unknown-status", d.leftState)
+	d.check(ctx, idNamesake, d.namesakes)
 	if d.store == nil {
 		d.Skip("the table cannot be inspected yet", "table.*", "events.*", "duplicates.*", "order.*", "outbox.*")
 		return
