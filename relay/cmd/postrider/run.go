@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/observe/tracing"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -50,6 +51,7 @@ func runCommand(c *cli) *cobra.Command {
 				return err
 			}
 			cfg, b := &loaded.Config, buildInfo()
+			tracing.SetGlobalLog(c.logger(cfg))
 			err = relay.Run(advice.With(cmd.Context(), c.invocation()), relay.Options{
 				Config: cfg, Logger: c.logger(cfg), Version: b.Version, Revision: b.Revision,
 				UntilDrained: untilDrained,

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"regexp"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
@@ -20,7 +21,8 @@ type exporter struct {
 	log     *slog.Logger
 	aborted context.Context
 	abort   func()
-	failing bool // the SDK never exports concurrently
+	failing bool   // the SDK never exports concurrently
+	partial string // the kind of partial success in the latest export, if any
 }
 
 // newExporter returns nil if tracing is off.
@@ -45,6 +47,29 @@ func newExporter(ctx context.Context, o Options) (_ *exporter, err error) {
 	return e, nil
 }
 
+// partialSuccess matches the exporter's error, whose type is internal, for a request that the collector has accepted.
+var partialSuccess = regexp.MustCompile(`(?s)OTLP partial success: .* \((\d+) spans rejected\)$`)
+
+// logPartial returns err unless it is a partial success. It omits the collector's message, which could repeat a token.
+func (e *exporter) logPartial(err error) error {
+	previous := e.partial
+	if e.partial = ""; err == nil {
+		return nil
+	}
+	match := partialSuccess.FindStringSubmatch(err.Error())
+	if match == nil {
+		return err
+	}
+	level := slog.LevelWarn
+	if e.partial = "the collector rejected some spans"; match[1] == "0" {
+		level, e.partial = slog.LevelInfo, "the collector accepted all spans, with a warning"
+	}
+	if e.partial != previous {
+		e.log.Log(context.Background(), level, e.partial, "collector", e.url.Host, "rejected", match[1], "hint", "see the collector's log")
+	}
+	return nil
+}
+
 // ExportSpans logs an outage once. It returns no error, which the SDK would pass to the process's global handler.
 func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
 	if len(spans) == 0 || e.aborted.Err() != nil {
@@ -53,7 +78,7 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.aborted, cancel)()
-	err := e.SpanExporter.ExportSpans(ctx, spans)
+	err := e.logPartial(e.SpanExporter.ExportSpans(ctx, spans))
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err
 	}

@@ -1,5 +1,5 @@
 // Package tracing exports an OpenTelemetry span for each batch that the relay publishes. It wraps the relay's
-// outputs, so nothing runs when tracing is off, and it sets none of OpenTelemetry's globals.
+// outputs, so nothing runs when tracing is off, and only SetGlobalLog sets OpenTelemetry's globals.
 package tracing
 
 import (
