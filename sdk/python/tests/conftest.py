@@ -72,9 +72,9 @@ class Database:
         self.is_async = driver in ASYNC[server]
         self.observer = create_engine(url.set(drivername=SYNC[server][0]), poolclass=NullPool)
 
-    def create(self, metadata=None):
+    def create(self, metadata=None, **options):
         metadata = metadata or MetaData()
-        add_tables(metadata)
+        add_tables(metadata, **options)
         metadata.create_all(self.observer)
         return self
 

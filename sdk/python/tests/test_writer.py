@@ -127,7 +127,8 @@ def test_objects_are_written_as_json_and_bytes_as_they_are(db):
         (binary, binary),
         (b"", b""),
     ]
-    committed(db.create(), lambda session: [write_event(session, "T", payload, **KEY) for payload, _ in cases])
+    db.create(payload="bytes")
+    committed(db, lambda session: [write_event(session, "T", payload, **KEY) for payload, _ in cases])
     assert [written.payload for written in stored(db)] == [want for _, want in cases]
 
 
@@ -224,7 +225,7 @@ def test_a_refused_event_names_its_fault_and_leaves_the_transaction_usable(db):
         for change in ACCEPTED:
             write_event(session, **ordinary | change)
 
-    committed(db.create(), write)
+    committed(db.create(payload="bytes"), write)
     assert len(stored(db)) == len(ACCEPTED)
     assert stored(db)[0].payload == b'{"code":"shown","empty":""}'
 

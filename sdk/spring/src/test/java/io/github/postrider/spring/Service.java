@@ -81,7 +81,7 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
                 .execute(database.jdbc().getDataSource());
         var all = new ArrayList<>(List.of("spring.datasource.url=" + database.jdbcUrl(),
                 "spring.datasource.hikari.auto-commit=" + stack.autoCommit(), "spring.datasource.hikari.minimum-idle=0",
-                "postrider.initialize-schema=always"));
+                "postrider.initialize-schema=always", "postrider.payload-type=bytes"));
         // A test can put a proxy before the database.
         Stream.of(properties).map(it -> it.replace("{database}", database.name())).forEach(all::add);
         try {
