@@ -32,7 +32,7 @@ func TestDoctor_OnlyAnIndexOfUnsentRowsSilencesTheAdvice(t *testing.T) {
 				r.exec("DROP INDEX tried")
 			}
 
-			r.exec("DROP TABLE outbox_events")
+			r = newRig(t, server)
 			r.numberedOutbox("text")
 			r.exec("CREATE INDEX unsent ON outbox (id) WHERE sent_at IS NULL")
 			r.adoptTable()

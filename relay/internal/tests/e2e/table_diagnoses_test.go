@@ -79,6 +79,7 @@ func TestDoctor_GivesEachTableWarningItsIDAndExitCode(t *testing.T) {
 			r.set("outbox.preset", "article-postgres")
 			r.set("outbox.columns.event_id", "event_id, retry_count")
 			r.set("outbox.event_id_prefix", "shop")
+			r.exec("CREATE INDEX unsent ON outbox_events (status, id)")
 			r.ok("schema", "apply")
 		}, []string{note}},
 		"assigned ids": {onMySQL, func(r *rig) {
@@ -100,6 +101,7 @@ func TestDoctor_GivesEachTableWarningItsIDAndExitCode(t *testing.T) {
 			readyUUIDs(r)
 			account := r.unprivilegedUser()
 			r.exec(grantAll + account + "; ALTER TABLE outbox_events_postrider RENAME TO former_postrider; REVOKE ALL ON former_postrider FROM " + account)
+			r.exec("GRANT CREATE ON SCHEMA public TO " + account)
 		}, []string{note, note}},
 		"pooler": {onPostgres, func(r *rig) {
 			r.ownTable()
