@@ -67,7 +67,7 @@ linters:
       - path: (_test\.go|relay/internal/tests/relaytest/)
         linters: [errcheck]
       # Misspelt keys are what these tests are about.
-      - path: relay/internal/config/.*_test\.go
+      - path: (relay/internal/config/.*|near_miss|misspellings)_test\.go
         linters: [misspell]
       # Suggestions of another way to write a condition that is read more easily as it stands.
       - path: _test\.go

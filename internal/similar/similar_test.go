@@ -3,8 +3,6 @@ package similar
 import (
 	"strings"
 	"testing"
-
-	"github.com/stretchr/testify/assert"
 )
 
 func TestResembles(t *testing.T) {
@@ -16,8 +14,9 @@ func TestResembles(t *testing.T) {
 	} {
 		for pair := range strings.FieldsSeq(pairs) {
 			a, b, _ := strings.Cut(pair, "=")
-			assert.Equal(t, want, FoldType(a).Resembles(FoldType(b)), pair)
-			assert.Equal(t, want, FoldType(b).Resembles(FoldType(a)), pair)
+			if FoldType(a).Resembles(FoldType(b)) != want || FoldType(b).Resembles(FoldType(a)) != want {
+				t.Errorf("%s: want %t in both directions", pair, want)
+			}
 		}
 	}
 }

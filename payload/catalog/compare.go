@@ -34,7 +34,7 @@ func (s *Schemas) Files() map[string]string {
 	return files
 }
 
-// Misspellings returns a sentence for each keyword that is ignored, but is close to a real one, such as "requried".
+// Misspellings returns a sentence for each keyword that is ignored, but is close to a real one, such as "max_length".
 func (s *Schemas) Misspellings() (found []string) {
 	for _, schema := range s.all() {
 		found = append(found, schema.Misspellings...)

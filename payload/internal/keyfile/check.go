@@ -9,8 +9,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/tink-crypto/tink-go/v2/insecurecleartextkeyset"
-	"github.com/tink-crypto/tink-go/v2/keyset"
 	tinkpb "github.com/tink-crypto/tink-go/v2/proto/tink_go_proto"
 )
 
@@ -113,7 +111,7 @@ func checkKey(key *tinkpb.Keyset_Key) error {
 			return fmt.Errorf("has the outputPrefixType %s, which is not supported; set it to %s in every copy of the file", got, want)
 		}
 		alone := &tinkpb.Keyset{PrimaryKeyId: key.GetKeyId(), Key: []*tinkpb.Keyset_Key{key}}
-		if handle, err := insecurecleartextkeyset.Read(&keyset.MemReaderWriter{Keyset: alone}); err != nil || !kind.works(handle) {
+		if handle, err := handleOf(alone); err != nil || !kind.works(handle) {
 			return fmt.Errorf("has keyData that is not a whole %s key%s", kind, restore)
 		}
 		return nil

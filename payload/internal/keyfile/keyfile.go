@@ -78,11 +78,19 @@ func parse(data []byte) (*keyset.Handle, error) {
 	if err := checkKeyset(set); err != nil {
 		return nil, err
 	}
-	handle, err := insecurecleartextkeyset.Read(&keyset.MemReaderWriter{Keyset: set})
+	handle, err := handleOf(set)
 	if err != nil { // not wrapped, because it could quote key material
 		return nil, errors.New("a key that is not enabled is damaged; restore the file, or remove that key")
 	}
 	return handle, nil
+}
+
+func handleOf(set *tinkpb.Keyset) (*keyset.Handle, error) {
+	var binary bytes.Buffer
+	if err := keyset.NewBinaryWriter(&binary).Write(set); err != nil {
+		return nil, err
+	}
+	return insecurecleartextkeyset.Read(keyset.NewBinaryReader(&binary))
 }
 
 func read(file string) (*keyset.Handle, error) {
