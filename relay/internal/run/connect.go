@@ -50,8 +50,9 @@ func (a *app) factOptions(table *openTable) *facts.Options {
 	if o.OnGrown = a.metrics.GrownTopics; a.o.Dev != nil { // Rules change all the time in development, which has a check of its own.
 		o.Rules = nil
 	}
+	o.Fits = ops.FitsTemplate(a.cfg.Router())
 	o.Used = func(ctx context.Context) []string {
-		recent, _ := ops.RecentTopics(ctx, a.o.Config, ops.BrowseRows(a.o.Config, table.Outbox), time.Second) // The rest are recorded at their next event.
+		recent, _ := ops.RecentTopics(ctx, a.o.Config, ops.BrowseRows(a.o.Config, table.Outbox), time.Second)
 		return append(recent.Known, ops.ConfiguredTopics(a.o.Config).Routed...)
 	}
 	return &o

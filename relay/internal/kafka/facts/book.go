@@ -26,8 +26,9 @@ type Options struct {
 	SameTable func(ctx context.Context, outbox string) bool
 	// DeadLetterTopic is exempt. Outboxes often share it, and its records have no order by partition.
 	DeadLetterTopic string
-	// Used lists the topics that an earlier release has published to. It may be nil.
+	// Used lists topics that an earlier release has published to, and Fits tells which others it may have. Both may be nil.
 	Used func(context.Context) []string
+	Fits func(topic string) bool
 	// OnGrown hears how many topics have partitions that get no keys. It may be nil.
 	OnGrown func(topics int)
 	// Optional is for a relay without lanes, which goes on publishing when its control topic is unavailable.
@@ -169,12 +170,8 @@ func (b *Book) firstFacts(ctx context.Context, unbound bool) (keys []string, err
 	} else if b.known.born || len(b.known.counts) > 0 || b.Used == nil {
 		return keys, nil
 	}
-	// After an upgrade, a topic could otherwise grow unnoticed before its next event.
-	topics, err := Describe(ctx, b.topic.Conn.Client(), b.Used(ctx))
-	for _, t := range topics {
-		keys = append(keys, t.countFact().Key())
-	}
-	return keys, err
+	inherited, err := b.inheritedCounts(ctx)
+	return append(keys, inherited...), err
 }
 
 // Digest goes into the lanes' metadata, and differs if the protected fields do. It is empty only for a nil Book.

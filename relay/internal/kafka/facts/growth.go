@@ -5,16 +5,21 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // watchEvery is how soon an idle relay notices that a topic has grown.
 const watchEvery = 30 * time.Second
+
+// maxAssumed bounds the facts for a template that fits most of a cluster.
+const maxAssumed = 1000
 
 // Topic is a topic as the brokers describe it.
 type Topic struct {
@@ -110,17 +115,39 @@ func (b *Book) survey(ctx context.Context) error {
 
 // adoptAll takes up the partitions that the remembered topics have now.
 func (b *Book) adoptAll(ctx context.Context) error {
-	topics, err := Describe(ctx, b.topic.Conn.Client(), b.known.Topics())
+	var names, keys []string
+	for topic := range b.known.counts {
+		names = append(names, topic.Topic)
+	}
+	topics, err := Describe(ctx, b.topic.Conn.Client(), names)
 	if err != nil {
 		return err
 	}
-	var keys []string
-	for _, t := range topics {
-		if b.known.Grown(t) {
-			keys = append(keys, t.countFact().Key())
-			b.topic.Conn.Log.Info("using all partitions of a topic, as the relay of an earlier release did", "topic", t.Name, "partitions", t.Partitions)
+	for _, t := range slices.DeleteFunc(topics, func(t Topic) bool { return !b.known.Grown(t) }) {
+		f := t.countFact()
+		if f.Assumed = !b.known.uses(t); !f.Assumed {
+			b.topic.Conn.Log.Info("using all partitions of a topic, as the relay of an earlier release would have", "topic", t.Name, "partitions", t.Partitions)
 			task.Signal(b.changed)
 		}
+		keys = append(keys, f.Key())
 	}
 	return b.save(ctx, keys)
+}
+
+// inheritedCounts is for the first start after an upgrade. A quiet topic could otherwise grow unnoticed before its next event.
+func (b *Book) inheritedCounts(ctx context.Context) (keys []string, err error) {
+	used := b.Used(ctx)
+	existing, err := b.topic.Conn.Admin().ListTopics(ctx)
+	assumed := 0
+	for _, t := range existing.Sorted() {
+		f := Topic{t.Topic, t.ID, int32(len(t.Partitions))}.countFact()
+		switch f.Assumed = !slices.Contains(used, t.Topic); {
+		case f.Partitions == 0, t.Topic == b.DeadLetterTopic:
+		case !f.Assumed:
+			keys = append(keys, f.Key())
+		case assumed < maxAssumed && b.Fits != nil && b.Fits(t.Topic) && !strings.HasSuffix(t.Topic, event.ControlSuffix):
+			keys, assumed = append(keys, f.Key()), assumed+1
+		}
+	}
+	return keys, err
 }

@@ -66,7 +66,8 @@ func (b *Book) recall(found []*topics.Info) (keys []topics.Keys, unsettled []*to
 			keys[i].Failure = &event.Failure{Class: event.ClassUnavailable, Code: "RULES_OUTDATED", Text: b.refusal.Error()}
 		case b.waited:
 			unsettled = append(unsettled, info)
-		case t.Name == b.DeadLetterTopic, count == t.Partitions, count > 0 && !b.readAt.Before(info.FetchedAt()):
+		case t.Name == b.DeadLetterTopic:
+		case b.known.uses(t) && (count == t.Partitions || !b.readAt.Before(info.FetchedAt())):
 		case count == 0 && b.refusedFor(t) != "":
 			keys[i].Failure = joinFailure(t.Name, b.refusedFor(t))
 		default:
@@ -92,12 +93,13 @@ func (b *Book) settle(ctx context.Context, found []*topics.Info) error {
 		b.locked(func() { b.waited, b.refusal = false, refusal })
 	}
 	if b.refusal != nil || slices.ContainsFunc(found, func(t *topics.Info) bool { return b.known.Grown(topicOf(t)) && !b.grown[topicOf(t)] }) {
-		task.Signal(b.changed)
+		task.Signal(b.changed) // Watch waits for its turn, and so sees what is saved below.
 	}
 	_, found = b.recall(found)
 	var unknown []Topic
 	for _, info := range found {
-		if t := topicOf(info); !b.known.Remembers(t) {
+		if t := topicOf(info); !b.known.uses(t) {
+			t.Partitions = b.known.KeyPartitions(t)
 			unknown = append(unknown, t)
 		}
 	}

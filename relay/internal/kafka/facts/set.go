@@ -24,6 +24,7 @@ type Set struct {
 	keys   map[string]bool
 	born   bool                      // It has progress.Fact.New.
 	counts map[progress.Fact][]int32 // by progress.TopicFact
+	used   map[progress.Fact]bool    // likewise; it has a count that is not only assumed
 	others map[progress.Fact]string  // likewise
 	fields []fields.Field
 }
@@ -35,13 +36,14 @@ func (s *Set) add(key string) {
 	}
 	if s.keys == nil {
 		s.keys, s.counts, s.others = map[string]bool{}, map[progress.Fact][]int32{}, map[progress.Fact]string{}
+		s.used = map[progress.Fact]bool{}
 	}
 	s.keys[key] = true
 	switch topic := (progress.Fact{Topic: f.Topic, TopicID: f.TopicID}); {
 	case f.New:
 		s.born = true
 	case f.Partitions > 0:
-		s.counts[topic] = append(s.counts[topic], f.Partitions)
+		s.counts[topic], s.used[topic] = append(s.counts[topic], f.Partitions), s.used[topic] || !f.Assumed
 	case f.Outbox != "":
 		s.others[topic] = f.Outbox
 	case f.Path != "":
@@ -68,14 +70,18 @@ func (s *Set) Remembers(t Topic) bool { return s.count(t) > 0 }
 // Fields returns those that relays have protected.
 func (s *Set) Fields() []fields.Field { return slices.Clone(s.fields) }
 
-// Topics returns the names of those that have a count.
+// Topics returns the names of those that the outbox is known to have published to.
 func (s *Set) Topics() (names []string) {
-	for topic := range s.counts {
-		names = append(names, topic.Topic)
+	for topic, used := range s.used {
+		if used {
+			names = append(names, topic.Topic)
+		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return names
 }
+
+// uses reports whether the topic has a count, and is known to be the outbox's.
+func (s *Set) uses(t Topic) bool { return s.used[t.fact()] && s.Remembers(t) }
 
 // isNew reports whether the outbox has never published.
 func (s *Set) isNew() bool { return s.born && len(s.counts) == 0 }

@@ -18,6 +18,8 @@ type Fact struct {
 	TopicID string `json:"id,omitempty"` // It is empty on brokers without topic ids.
 	// Partitions is a count that the topic's keys have been hashed over.
 	Partitions int32 `json:"partitions,omitempty"`
+	// Assumed says that an earlier release may have used that count, because the topic fits the outbox's template.
+	Assumed bool `json:"assumed,omitempty"`
 	// Outbox wrote to the topic when this one was about to publish its first events.
 	Outbox string `json:"outbox,omitempty"`
 

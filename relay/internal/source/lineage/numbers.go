@@ -167,14 +167,19 @@ const raiseMargin = 1_000_000
 // Watch returns a guard that reads the counter at each interval, and soon after it has moved.
 func (g *NumberGuard) Watch(interval time.Duration) task.Guard {
 	return func(ctx context.Context) error {
-		for wait := counterSpacing; ; wait = interval {
+		var inherited position.Witness
+		for wait := counterSpacing; ; {
 			select {
 			case <-ctx.Done():
 				return nil
 			case <-g.wake:
 			case <-time.After(wait):
 			}
+			if last := g.site.Binding().origin().Last; last != inherited && g.note(position.Numbers{}).Published == 0 && g.inherit(ctx, last) == nil {
+				inherited = last
+			}
 			if g.refused() == nil && g.note(position.Numbers{}).Published > 0 {
+				wait = interval
 				_ = g.look(ctx, false) // The relay's own reads report the database's errors.
 			}
 			if err := g.refused(); err != nil {
@@ -183,6 +188,15 @@ func (g *NumberGuard) Watch(interval time.Duration) task.Guard {
 			task.Sleep(ctx, counterSpacing)
 		}
 	}
+}
+
+// inherit takes the last event of a release that stored no numbers. Only its row shows that it had today's prefix.
+func (g *NumberGuard) inherit(ctx context.Context, last position.Witness) error {
+	row, err := g.site.Row(ctx, last.Row)
+	if row != nil && position.WitnessOf(last.Row, row.ID, row.AggregateID) == last {
+		g.Sent(&row.Event, event.Receipt{}, 0, 0)
+	}
+	return err
 }
 
 func (g *NumberGuard) refused() error {

@@ -199,7 +199,7 @@ func TestGrownTopic_SharesItsControlTopicWithTheLastRelease(t *testing.T) {
 			r.expireOffsets() // So it reads every fact.
 			r.drainHashedOver(5)
 			r.release = nil
-			require.Contains(t, r.drainHashedOver(5), "as the relay of an earlier release did")
+			require.Contains(t, r.drainHashedOver(5), "as the relay of an earlier release would have")
 
 			r.set("relay.min_active", "2")
 			newer := r.start("run")
@@ -215,6 +215,27 @@ func TestGrownTopic_SharesItsControlTopicWithTheLastRelease(t *testing.T) {
 			r.ok("lanes", "reset", "--yes")
 			r.release = nil
 			r.ok("verify")
+		})
+	})
+}
+
+func TestGrownTopic_KeysStayIfNoRowShowsThatTheLastReleaseUsedIt(t *testing.T) {
+	tier.Wide(t)
+	withLastRelease(t, func(t *testing.T, rel *release) {
+		rel.on(t, []string{onSQLite}, onSQLite, func(t *testing.T, r *rig) {
+			r.ownTable()
+			r.name += "-Order"
+			r.createTopic(r.name, 3, nil)
+			r.set("topic", strings.TrimSuffix(r.name, "Order")+"${aggregate_type}")
+			r.set("relay.after_send", "delete")
+			r.drainHashedOver(3)
+			r.release = nil
+			r.drainLog()
+			r.growTopic(8)
+			r.finds("") // For all that it knows, the topic is another outbox's.
+			r.drainHashedOver(3)
+			r.finds("kafka.new-partitions")
+			r.name = strings.TrimSuffix(r.name, "-Order")
 		})
 	})
 }

@@ -139,6 +139,25 @@ func TestRowNumbers_CounterThatWentBackStopsAStartUntilItIsRaised(t *testing.T) 
 	}
 }
 
+func TestRowNumbers_ThoseOfTheLastReleaseCountToo(t *testing.T) {
+	eachNumbered(t, func(t *testing.T, r numbered) {
+		r.release = lastRelease
+		r.write(3)
+		r.drainLog()
+		r.release = nil
+		p := r.start("run")
+		r.await("the numbers in the binding", func() bool {
+			offsets, _ := r.admin.FetchOffsets(t.Context(), r.name+".postrider")
+			first, _ := offsets.Lookup(r.name+".postrider", 0)
+			return strings.Contains(first.Metadata, `"counted":3`)
+		})
+		r.restartNumbers()
+		r.write(1)
+		r.requireStopped(p)
+		require.Len(t, r.records(), 3)
+	})
+}
+
 func TestRowNumbers_OrdinaryChangesStopNothing(t *testing.T) {
 	eachNumbered(t, func(t *testing.T, r numbered) {
 		if r.server == onMySQL { // The cached counter stays at 1.
