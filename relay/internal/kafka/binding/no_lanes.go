@@ -58,7 +58,7 @@ func (n *NoLanes) Admit(ctx context.Context) error {
 	record, err := n.awaitRecord(ctx)
 	if n.unchecked = err != nil && event.AsSetup(err) == nil; err != nil {
 		if first && ctx.Err() == nil {
-			g.topic.Conn.Log.Warn("the control topic is unavailable, so a copy of this table, a lost field rule and a topic's new partitions will not be recognized", "error", err.Error())
+			g.topic.Conn.Log.Warn("the control topic is unavailable, so a copy of this table will not be recognized, and neither will a lost field rule or a topic's new partitions", "error", err.Error())
 		}
 		return ctx.Err()
 	}

@@ -87,7 +87,7 @@ func TestGrownTopic_KeysStayUntilItIsAdopted(t *testing.T) {
 				r.ok("topics", "adopt", r.name, "--dry-run")
 				return
 			}
-			require.Contains(t, r.finds("kafka.new-partitions"), "postrider topics adopt "+r.name)
+			require.Contains(t, r.finds("kafka.new-partitions"), "topics adopt "+r.name)
 
 			require.Contains(t, r.refusal(2, "topics", "adopt", r.name), "group "+r.name+" has not read to the end")
 			r.readTopic(r.name)

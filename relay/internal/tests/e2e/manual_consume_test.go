@@ -71,7 +71,10 @@ func TestManual_SensitiveData(t *testing.T) {
 	for command := range strings.Lines(p.blocks("sh")[0]) {
 		r.ok(strings.Fields(command)[1:]...)
 	}
-	d := r.startDev("-c", r.saveFile("postrider.yaml", strings.Join(p.blocks("yaml"), "")))
+	for _, settings := range p.blocks("yaml") {
+		r.ok("config", "validate", "-c", r.saveFile("postrider.yaml", settings))
+	}
+	d := r.startDev("-c", r.saveFile("postrider.yaml", p.blocks("yaml")[0]))
 	d.exec(insertOrderEvents+"('order-42-placed', 'Order', '42', 'OrderPlaced', ?)", p.blocks("json")[0])
 	d.awaitCount("status = 'SENT'", 1)
 	records := d.recordsIn("Order-events")
