@@ -51,6 +51,18 @@ func (g *Guard) Check(ctx context.Context) error {
 	return g.Facts.Check(ctx)
 }
 
+// Bound returns the binding that a relay on this table would take over. It changes nothing.
+func (g *Guard) Bound(ctx context.Context) (lineage.Binding, error) {
+	decide := g.decideStart
+	if g.site.NoLanes {
+		decide = g.WithoutLanes().Predict
+	} else if partitions, err := g.topic.Lookup(ctx); len(partitions) == 0 {
+		return lineage.Binding{}, err
+	}
+	d, err := decide(ctx)
+	return d.Bound, err
+}
+
 // Admit must succeed before a relay joins the group. It lets the table take over what is known of the outbox.
 func (g *Guard) Admit(ctx context.Context) error {
 	d, err := g.awaitDecision(ctx)

@@ -69,6 +69,7 @@ var causes = map[string]string{
 	"events.unknown-status":     "rows with an unknown status are never sent",
 	"duplicates.delivery":       "consumers must deduplicate",
 	"duplicates.unmarked":       "published events cannot be marked and may be sent again",
+	"duplicates.row-numbers":    "event ids are row numbers that have started again, so the relay stops",
 	"duplicates.event-id":       "the same event id was written more than once",
 	"duplicates.numeric-ids":    "other outboxes may use the same event ids",
 	"duplicates.listeners":      "the rows of every Spring listener would be published",

@@ -149,6 +149,7 @@ func (d *doctor) kafka(ctx context.Context) error {
 	ofAnother := slices.ContainsFunc(d.Notes, func(f preflight.Finding) bool { return !joins && f.ID == "kafka.control-topic" })
 	if !ofAnother && !d.found("kafka.connection", "kafka.control-topic") {
 		d.skipOnError("kafka.new-partitions", d.facts(ctx, group))
+		d.rowNumbers(ctx, site, group.Guard)
 	}
 	return nil
 }

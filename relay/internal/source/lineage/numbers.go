@@ -116,6 +116,14 @@ func isAnother(e *event.Event, known position.Numbers) bool {
 		now.Payload != known.Payload && (now.Created != known.Created || now.Created == 0)
 }
 
+// Predict fails if the counter would stop a relay that takes over a binding.
+func (g *NumberGuard) Predict(ctx context.Context, bound Binding) error {
+	if g.site.Adopt(bound); g.note(position.Numbers{}).Published == 0 {
+		return nil
+	}
+	return g.look(ctx, false)
+}
+
 // look reads the counter.
 func (g *NumberGuard) look(ctx context.Context, replaced bool) error {
 	g.mu.Lock()

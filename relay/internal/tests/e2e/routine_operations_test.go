@@ -330,8 +330,15 @@ func recreateTable(d *drill) outcome {
 	d.relayAndStop()
 	d.exec("DROP TABLE " + d.table)
 	d.createOutbox()
-	d.written = 0
-	return d.resume()
+	if d.written = 0; !d.is("row-ids") || d.subject != nil {
+		return d.resume()
+	}
+	d.write(1)
+	require.Contains(d.t, d.doctorsAdvice(), "its counter has gone back")
+	result, _ := d.attempt()
+	require.Equal(d.t, stops, result)
+	d.set("outbox.event_id_prefix", "second:")
+	return d.drain()
 }
 
 // A test suite writes the same events as in its last run, or "new-events" under the same row ids.

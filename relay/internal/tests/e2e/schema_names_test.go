@@ -28,6 +28,7 @@ func TestSchema_FollowsOutboxTable(t *testing.T) {
 			names = append(names, other+".outbox_events")
 		}
 		var want []string
+		r.set("outbox.shares_topics", "true")
 		for i, name := range tier.Pick(names[:2], names) {
 			r.set("outbox.table", name)
 			r.set("outbox.name", fmt.Sprint(r.name, "_", i))
