@@ -76,7 +76,9 @@ var plantedBugs = []planted{
 	{"scheduled events keep the place of their id", []change{{"internal/event/schedule/schedule.go", "(created.IsZero() || !created.Before(due))", "true"}}},
 	{"a scheduled event passes a barrier", []change{{"internal/engine/gate/barriers.go", "if e.Due.IsZero() {", "if true {"}}},
 	{"rows stay skipped when their key reopens", []change{{"internal/source/table/scan/survey.go", "if from < math.MaxUint64 {", "if from < 0 {"}}},
-	{"partition counts outlive a takeover", []change{{"internal/kafka/lanes/takeover.go", "t.topic.Conn.Network.Partitions.Expire()", ""}}},
+	{"partition counts outlive a takeover", []change{{"internal/kafka/lanes/takeover.go", "t.topic.Conn.Network.Partitions.Expire()", ""},
+		{"internal/kafka/cluster/group.go", "if o.Facts != nil {", "if false {"}, {"internal/kafka/cluster/publisher.go", "group != nil && group.Facts != nil", "false"},
+		{"internal/tests/sim/check_test.go", "w.checkKeysStay(committed)", ""}}}, // Only keys that move can move back.
 	{"a new owner records the count that it finds", []change{{"internal/kafka/facts/keys.go", "!b.known.uses(t) {\n\t\t\tt.Partitions = b.known.KeyPartitions(t)", "true {"},
 		{"internal/kafka/facts/keys.go", "!b.readAt.Before(info.FetchedAt())", "false"}}},
 	{"a standby keeps the facts of its start", []change{{"internal/kafka/facts/keys.go", "b.briefly(ctx, b.read); err != nil && !b.Optional", "ctx.Err(); err != nil && !b.Optional"}}},
