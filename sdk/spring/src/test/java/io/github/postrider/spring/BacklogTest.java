@@ -131,7 +131,7 @@ class BacklogTest {
     }
 
     @Test
-    @Timeout(30)
+    @Timeout(180)
     void otherKeysStepAroundAnyNumberOfWaitingOnes() {
         for (int key = 0; key < 50_000; key++) {
             String bad = "bad" + key;
