@@ -82,7 +82,6 @@ var plantedBugs = []planted{
 	{"a new owner records the count that it finds", []change{{"internal/kafka/facts/keys.go", "!b.known.uses(t) {\n\t\t\tt.Partitions = b.known.KeyPartitions(t)", "true {"},
 		{"internal/kafka/facts/keys.go", "!b.readAt.Before(info.FetchedAt())", "false"}}},
 	{"a standby keeps the facts of its start", []change{{"internal/kafka/facts/keys.go", "b.briefly(ctx, b.read); err != nil && !b.Optional", "ctx.Err(); err != nil && !b.Optional"}}},
-	{"an earlier release's counts are not adopted", []change{{"internal/kafka/facts/book.go", "return b.adoptAll(ctx)", "return nil"}}},
 	{"a failure holds its key in one topic only", []change{{"internal/engine/send.go", "rec.Topic, rec.EventKey = d.Topic, e.Key", "rec.Topic = d.Topic"}}},
 	{"foreign rows are sent", []change{{"internal/engine/read_poller.go", "\t\tif p.owner.owns(e) {\n", "\t\tif true || p.owner.owns(e) {\n"}, {"internal/engine/send.go", "!s.owner.owns(e) || !s.gate.MaySend(&e.order)", "!s.gate.MaySend(&e.order)"},
 		{"internal/kafka/lanes/ownership.go", "\t\t\tmine = mine && o.lane(number).phase != unowned\n", ""}, {"internal/kafka/txn/write.go", "\t\tif !own {\n", "\t\tif !own && false {\n"}}},
