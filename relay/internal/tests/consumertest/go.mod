@@ -8,7 +8,7 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
 	github.com/postrider/postrider v0.0.0-20270109215550-8f51e45a34e5
-	github.com/postrider/postrider/payload v0.0.0-20270109215639-13338a70ff37
+	github.com/postrider/postrider/payload v0.0.0-20270109221417-4e487bb7cfb1
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
