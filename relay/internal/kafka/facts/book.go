@@ -47,6 +47,7 @@ type Book struct {
 	unsaved map[string]bool // These keys are known, but not in the control topic.
 	grown   map[Topic]bool  // These are logged.
 	isNew   bool            // The outbox had never published when the Book was opened.
+	recheck bool            // The relay has begun to publish, and the next good read must check its rules.
 
 	mu      sync.Mutex
 	known   Set
@@ -86,10 +87,22 @@ func (b *Book) read(ctx context.Context) (err error) {
 		delete(b.unsaved, key)
 		b.locked(func() { b.known.add(key) })
 	})
-	if err == nil {
-		b.locked(func() { b.readAt = began })
+	if err != nil {
+		return err
 	}
-	return err
+	b.locked(func() { b.readAt = began })
+	if b.recheck {
+		b.recheck = false
+		b.refuseStaleRules()
+	}
+	return nil
+}
+
+func (b *Book) refuseStaleRules() {
+	if refusal := b.checkRules(); refusal != nil {
+		b.locked(func() { b.refusal = refusal })
+		task.Signal(b.changed)
+	}
 }
 
 // save writes the facts that the control topic lacks, and only then relies on them.

@@ -94,7 +94,7 @@ func (b *Book) Watch(ctx context.Context) error {
 
 func (b *Book) survey(ctx context.Context) error {
 	topics, err := Describe(ctx, b.topic.Conn.Client(), b.known.Topics())
-	if err == nil && slices.ContainsFunc(topics, b.known.Grown) { // Another relay may have adopted the count.
+	if err == nil && (b.recheck || slices.ContainsFunc(topics, b.known.Grown)) { // Another relay may have adopted the count.
 		err = b.read(ctx)
 	}
 	if err != nil {

@@ -33,8 +33,10 @@ func joinFailure(topic, other string) *event.Failure {
 // refusedFor returns the outbox that an earlier check has found on a topic. That lasts, or publishing to any other topic
 // would end the outbox's being new, and a restart would then let it in.
 func (b *Book) refusedFor(t Topic) string {
-	if other := b.known.others[t.fact()]; other != "" && b.MayShare != nil && !b.MayShare(other) {
-		return other
+	for _, other := range b.known.others[t.fact()] {
+		if b.MayShare != nil && !b.MayShare(other) {
+			return other
+		}
 	}
 	return ""
 }

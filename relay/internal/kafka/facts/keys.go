@@ -1,7 +1,9 @@
 package facts
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -13,6 +15,8 @@ import (
 
 // optionalWait is how long a relay without lanes holds events back for a control topic that does not answer.
 const optionalWait = 5 * time.Second
+
+var errChanged = errors.New("it has changed meanwhile")
 
 func topicOf(t *topics.Info) Topic { return Topic{t.Name, t.ID(), t.Partitions} }
 
@@ -36,8 +40,8 @@ func (b *Book) Keys(ctx context.Context, found []*topics.Info) []topics.Keys {
 	}
 	keys, unsettled = b.recall(found)
 	for i, t := range found {
-		if err != nil && slices.Contains(unsettled, t) {
-			keys[i].Failure = b.unavailable(t.Name, err)
+		if slices.Contains(unsettled, t) {
+			keys[i].Failure = b.unavailable(t.Name, cmp.Or(err, errChanged))
 		}
 	}
 	return keys
@@ -82,17 +86,16 @@ func (b *Book) settle(ctx context.Context, found []*topics.Info) error {
 	if _, found = b.recall(found); len(found) == 0 { // Another flow has had its turn.
 		return nil
 	}
+	b.recheck = b.recheck || b.waited
 	if err := b.briefly(ctx, b.read); err != nil && !b.Optional {
 		return err
 	} else if err != nil {
 		b.topic.Conn.Log.Warn("the control topic is unavailable, so partition counts are kept in memory until it is back", "error", err.Error())
 		b.locked(func() { b.readAt = time.Now() })
+		b.refuseStaleRules() // by what it has read while it stood by
 	}
-	if b.waited {
-		refusal := b.checkRules()
-		b.locked(func() { b.waited, b.refusal = false, refusal })
-	}
-	if b.refusal != nil || slices.ContainsFunc(found, func(t *topics.Info) bool { return b.known.Grown(topicOf(t)) && !b.grown[topicOf(t)] }) {
+	b.locked(func() { b.waited = false })
+	if slices.ContainsFunc(found, func(t *topics.Info) bool { return b.known.Grown(topicOf(t)) && !b.grown[topicOf(t)] }) {
 		task.Signal(b.changed) // Watch waits for its turn, and so sees what is saved below.
 	}
 	_, found = b.recall(found)

@@ -22,10 +22,10 @@ import (
 // Set is some facts. The zero value is empty.
 type Set struct {
 	keys   map[string]bool
-	born   bool                      // It has progress.Fact.New.
-	counts map[progress.Fact][]int32 // by progress.TopicFact
-	used   map[progress.Fact]bool    // likewise; it has a count that is not only assumed
-	others map[progress.Fact]string  // likewise
+	born   bool                       // It has progress.Fact.New.
+	counts map[progress.Fact][]int32  // by progress.TopicFact
+	used   map[progress.Fact]bool     // likewise; it has a count that is not only assumed
+	others map[progress.Fact][]string // likewise
 	fields []fields.Field
 }
 
@@ -35,7 +35,7 @@ func (s *Set) add(key string) {
 		return
 	}
 	if s.keys == nil {
-		s.keys, s.counts, s.others = map[string]bool{}, map[progress.Fact][]int32{}, map[progress.Fact]string{}
+		s.keys, s.counts, s.others = map[string]bool{}, map[progress.Fact][]int32{}, map[progress.Fact][]string{}
 		s.used = map[progress.Fact]bool{}
 	}
 	s.keys[key] = true
@@ -45,7 +45,7 @@ func (s *Set) add(key string) {
 	case f.Partitions > 0:
 		s.counts[topic], s.used[topic] = append(s.counts[topic], f.Partitions), s.used[topic] || !f.Assumed
 	case f.Outbox != "":
-		s.others[topic] = f.Outbox
+		s.others[topic] = append(s.others[topic], f.Outbox)
 	case f.Path != "":
 		s.fields = append(s.fields, fields.Field{Type: f.Type, Path: f.Path})
 	}
