@@ -68,8 +68,9 @@ func newOrigin(ctx context.Context, cfg *config.Config, kafka *cluster.Access, n
 
 // againstFacts returns a function that says why what the outbox remembers forbids a replay to a topic.
 func againstFacts(ctx context.Context, cfg *store.Target) func(topic string) string {
+	read := sync.OnceValues(func() (*facts.Set, error) { return store.ReadFacts(ctx, cfg) })
 	check := func(topic string) (reason string, err error) {
-		known, err := store.ReadFacts(ctx, cfg)
+		known, err := read()
 		if err != nil || cfg.FieldRules().Check(known.Fields()) != nil {
 			return "may predate field rules that this configuration lacks", err
 		}
