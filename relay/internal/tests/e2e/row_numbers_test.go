@@ -130,7 +130,7 @@ func TestRowNumbers_CounterThatWentBackStopsAStartUntilItIsRaised(t *testing.T) 
 
 				r.exec("DELETE FROM outbox")
 				r.written--
-				r.exec(strings.ReplaceAll(r.advised(log, `raising the counter: (.*?)(?:\n|\\n|; see )`), `\"`, `"`))
+				r.exec(strings.ReplaceAll(r.advised(log, `raising the counter:\s+(.*?)(?:\n|\\n|; see )`), `\"`, `"`))
 				r.write(2)
 				r.drainLog()
 				r.requireUnique()
