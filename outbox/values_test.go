@@ -21,6 +21,7 @@ type (
 	stamp         struct{ at int }
 	guarded       struct{ mu sync.Mutex }
 	aggregate     struct{ pending []string }
+	unloaded      struct{ rows []int }
 	left          struct{ ID int }
 	right         struct{ ID int }
 
@@ -52,6 +53,10 @@ func TestEncode_NamesTheFieldThatWouldBeLost(t *testing.T) {
 		left
 		right
 	}
+	type paid struct {
+		aggregate
+		No string
+	}
 	type twoMethods struct {
 		time.Time
 		netip.Addr
@@ -68,6 +73,12 @@ func TestEncode_NamesTheFieldThatWouldBeLost(t *testing.T) {
 		{hold(*big.NewInt(7)), "make it a pointer"},
 		{timed{time.Now(), "1"}, "only its embedded time.Time, without No"},
 		{hold(&stamped{stamp{1}, "1"}), "field Total: outbox_test.stamped would be written as only"},
+		{hold(paid{aggregate{[]string{"hush"}}, "1"}), "embeds outbox_test.aggregate, none of whose fields would be written"},
+		{hold(struct{ paid }{}), "embeds outbox_test.aggregate"},
+		{hold(struct {
+			*unloaded
+			No string
+		}{&unloaded{[]int{1}}, "1"}), "embeds *outbox_test.unloaded"},
 		{hold(twoIDs{}), "two fields named ID"},
 		{hold(twoMethods{stamp: stamp{1}}), "which would not be written"},
 		{hold("hush\xe8\x8c"), "field Total: string is not UTF-8"},
@@ -82,7 +93,9 @@ func TestEncode_NamesTheFieldThatWouldBeLost(t *testing.T) {
 func TestEncode_LeavesAloneWhatLosesNothingOrIsHiddenOnPurpose(t *testing.T) {
 	t.Parallel()
 	type hiding struct {
-		aggregate
+		aggregate `json:"-"`
+		*guarded
+		*unloaded
 		left
 		ID       string
 		Password money `json:"-"`
@@ -94,7 +107,7 @@ func TestEncode_LeavesAloneWhatLosesNothingOrIsHiddenOnPurpose(t *testing.T) {
 	lock.mu.Lock()
 	defer lock.mu.Unlock()
 	for want, body := range map[string]outbox.Typed{
-		`{"ID":"1"}`:                   hold(hiding{aggregate: aggregate{[]string{"x"}}, ID: "1", cache: 1}),
+		`{"ID":"1"}`:                   hold(hiding{aggregate: aggregate{[]string{"x"}}, guarded: lock, ID: "1", cache: 1}),
 		`[{},{},{},{}]`:                hold([]any{struct{}{}, lock, &sync.RWMutex{}, map[string]money{}}),
 		`null`:                         hold[*money](nil),
 		`7`:                            &holder[big.Int]{*big.NewInt(7)},

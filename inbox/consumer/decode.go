@@ -30,7 +30,7 @@ func (o *Options) read(from *member.Partition, it *keyqueue.Item) *job {
 	e := Event{
 		Key: r.Key, Payload: r.Value, Time: r.Timestamp,
 		Topic: r.Topic, Partition: r.Partition, Offset: r.Offset,
-		Headers: make([]Header, 0, len(r.Headers)),
+		Headers: make([]Header, 0, len(r.Headers)), payloadColumns: o.PayloadColumns,
 	}
 	j := &job{tries: it.State.(*tries), item: it, from: from, wasParked: o.isOwnTopic(r.Topic), originTime: r.Timestamp}
 	for _, h := range r.Headers {

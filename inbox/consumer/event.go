@@ -25,6 +25,8 @@ type Event struct {
 	Time      time.Time // the record's timestamp
 
 	Attempt int // from 1; it includes attempts in earlier topics, but not those before a restart or a rebalance
+
+	payloadColumns *bool // of Options
 }
 
 // Header is one header of a record, in the record's order.

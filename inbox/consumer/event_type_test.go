@@ -34,6 +34,7 @@ func handles(t *testing.T, eventType string, e Event) {
 }
 
 func TestTypeIsFoundInHeadersAndEnvelopes(t *testing.T) {
+	columns := true
 	for _, name := range []string{"event_type", "ce_type", "eventType"} {
 		for _, value := range []string{"T", `"T"`, withSchema(`"T"`)} {
 			handles(t, "T", eventOf(Options{}, tea, name, value))
@@ -41,7 +42,7 @@ func TestTypeIsFoundInHeadersAndEnvelopes(t *testing.T) {
 	}
 	for _, value := range []string{inEnvelope(tea), inEventuate(tea), withFields(tea)} {
 		for _, value := range []string{value, frame + value, withSchema(strconv.Quote(value))} {
-			handles(t, "T", eventOf(Options{}, value))
+			handles(t, "T", eventOf(Options{PayloadColumns: &columns}, value))
 		}
 	}
 	handles(t, "T", eventOf(Options{}, frame+`{"specversion":"1.0","id":"e1","type":"T","data":`+tea+`}`,

@@ -140,6 +140,9 @@ type Options struct {
 	// from the relay's envelope, or from a field of one of these names beside the payload. Defaults to event_type,
 	// ce_type and eventType.
 	TypeHeaders []string
+	// PayloadColumns says whether members beside a value's "payload" are the relay's record.value.fields, or the event's own.
+	// If it is nil, such a value is undecodable, unless the handler takes a map or has a field for "payload".
+	PayloadColumns *bool
 	// Inbox describes the inbox table. The zero value is inbox_events.
 	Inbox inbox.Options
 	// Fence replaces the inbox table with another way to detect duplicates: inbox.BusinessKey or inbox.Watermark.

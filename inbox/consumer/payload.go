@@ -16,6 +16,8 @@ var (
 		"decode Event.Payload with a schema registry client, or set the relay's record.value.format to json-schema")
 	errAmbiguous = errors.New(`the handler's type has fields both beside and inside the value's member "payload"` + "\n" +
 		`give the type a field for "payload", or decode Event.Payload with json.Unmarshal`)
+	errColumns = &misfit{reason: `the value has members beside "payload", which may be the relay's columns or the event's own fields` + "\n" +
+		"set Options.PayloadColumns to true if the relay has record.value.fields, and otherwise to false"}
 )
 
 // decodeEvent fails where encoding/json would leave fields empty without a word.
@@ -31,9 +33,9 @@ func decodeEvent[T any](e Event) (body T, err error) {
 	}
 	frame, _ := wrapper.CutFrame(value)
 	if value != nil {
-		body, value, err = decodePayload[T](value)
+		body, value, err = decodePayload[T](value, e.payloadColumns)
 	}
-	if value = bytes.TrimSpace(value); err != nil && !json.Valid(value) {
+	if value = bytes.TrimSpace(value); err != nil && (errors.Is(err, errColumns) || !json.Valid(value)) {
 		return body, err
 	}
 	if err != nil || len(value) > 0 && (value[0] != 'n' || s.isCustom) {
@@ -63,9 +65,9 @@ func decodeEvent[T any](e Event) (body T, err error) {
 
 // decodePayload decodes the payload in a record's value, or the wrapper around it if that is what T describes. It also
 // returns the JSON that it has chosen.
-func decodePayload[T any](value []byte) (body T, chosen []byte, err error) {
+func decodePayload[T any](value []byte, columns *bool) (body T, chosen []byte, err error) {
 	err = unmarshal(value, &body)
-	if err == nil && structType(reflect.TypeFor[T]()) == nil {
+	if err == nil && !shapeOf(reflect.TypeFor[T]()).isStruct {
 		return body, value, nil // A map, an interface or raw JSON loses nothing, and its handler may expect the wrapper.
 	}
 	plain := wrapper.Plain(value)
@@ -78,13 +80,13 @@ func decodePayload[T any](value []byte) (body T, chosen []byte, err error) {
 	if kind, _ := wrapper.Open(plain); kind == wrapper.None && bytes.Equal(plain, value) {
 		return body, value, err
 	}
-	l := bestLayer(reflect.TypeFor[T](), plain, wrapper.MaxLayers)
+	l := bestLayer(reflect.TypeFor[T](), plain, columns, wrapper.MaxLayers)
 	body, _ = l.body.Interface().(T) // This fails only for a nil interface, which is the zero T.
 	return body, l.text, l.err
 }
 
 // bestLayer decodes the value and what it wraps, and returns the one that the type describes.
-func bestLayer(t reflect.Type, value []byte, depth int) layer {
+func bestLayer(t reflect.Type, value []byte, columns *bool, depth int) layer {
 	outer := decodeLayer(t, value)
 	kind, members := wrapper.Open(value)
 	if kind == wrapper.None || depth == 0 {
@@ -94,32 +96,41 @@ func bestLayer(t reflect.Type, value []byte, depth int) layer {
 	if kind != wrapper.Envelope {
 		payload = wrapper.Plain(payload)
 	}
-	inner, certain := bestLayer(t, payload, depth-1), kind != wrapper.Fields
+	if kind == wrapper.Fields && (columns == nil || !*columns) {
+		s, isScalar := shapeOf(t), !bytes.ContainsAny(payload[:1], "{[n")
+		if columns == nil && t.Kind() != reflect.Map && !s.reads("payload") && (!s.isStruct || len(outer.fields) > 0 && !isScalar) {
+			outer.err = errColumns
+		}
+		return outer
+	} else if kind != wrapper.Schema {
+		columns = new(bool) // The relay adds them once, and around its envelope.
+	}
+	inner := bestLayer(t, payload, columns, depth-1)
 	switch {
+	case errors.Is(inner.err, errColumns) && !outer.readsPayload():
+		return inner
 	case len(outer.fields) == 0: // There are no names to go by.
-		return pick(outer.err != nil || certain && inner.err == nil, inner, outer)
+		return pick(outer.err != nil || inner.err == nil, inner, outer)
 	case len(outer.filled) == 0: // The error of a type's own UnmarshalJSON is never traded for an empty result.
 		return pick(outer.err == nil || len(inner.filled) > 0, inner, outer)
 	case outer.readsPayload():
-		return pick(ownsPayloadField(outer, inner, certain), inner, outer)
-	case certain:
+		return pick(ownsPayloadField(outer, inner), inner, outer)
+	case kind != wrapper.Fields:
 		// The type shares names such as eventId with the wrapper. It keeps the wrapper if it reads nothing else.
 		hasOtherFields := len(outer.filled) < len(outer.fields)
 		return pick(inner.covers(outer) || hasOtherFields && (len(inner.filled) > 0 || inner.err != nil), inner, outer)
-	case outer.covers(inner):
-		return outer
-	case inner.agreesWith(outer):
-		return inner
+	case inner.covers(outer) || len(inner.filled) == 0:
+		return pick(len(inner.filled) > 0, inner, outer)
 	}
 	outer.err = errAmbiguous
 	return outer
 }
 
 // ownsPayloadField reports whether a type that can read a wrapper's payload member describes the payload nevertheless.
-func ownsPayloadField(outer, inner layer, certain bool) bool {
+func ownsPayloadField(outer, inner layer) bool {
 	switch {
 	case !outer.covers(inner):
-		return inner.covers(outer) || certain && len(inner.filled) >= len(outer.filled)
+		return inner.covers(outer) || len(inner.filled) >= len(outer.filled)
 	case inner.covers(outer):
 		return outer.err != nil || inner.err == nil && countValues(inner.body, maxFieldDepth) > countValues(outer.body, maxFieldDepth)
 	}

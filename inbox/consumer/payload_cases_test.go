@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -42,6 +43,21 @@ func TestDecode_FollowsTheSharedCases(t *testing.T) {
 				ZipCode string `json:"zipCode,omitempty"`
 			} `json:"address"`
 		}],
+		"account": decodeAs[struct {
+			ID     int64  `json:"id"`
+			Tenant string `json:"tenant,omitempty"`
+		}],
+		"payment": decodeAs[struct {
+			No     string `json:"no"`
+			Amount int64  `json:"amount"`
+			Gift   bool   `json:"gift"`
+			Total  struct {
+				Cents int64 `json:"cents"`
+			} `json:"total"`
+		}],
+		"timed": decodeAs[struct {
+			At time.Time `json:"at"`
+		}],
 		"envelope": decodeAs[struct {
 			EventID string `json:"eventId"`
 			Payload order  `json:"payload"`
@@ -54,6 +70,7 @@ func TestDecode_FollowsTheSharedCases(t *testing.T) {
 			Value, Fails   *string
 			Gets           any
 			Keys           bool
+			Columns        *bool
 		}
 	}
 	text, err := os.ReadFile("../../sdk/payload-cases.json")
@@ -72,6 +89,7 @@ func TestDecode_FollowsTheSharedCases(t *testing.T) {
 		for name, value := range c.Headers {
 			record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 		}
+		o.PayloadColumns = c.Columns
 		j := o.read(nil, keyqueue.NewItem(record))
 		if j.event.ID != cmp.Or(c.ID, "e1") || j.event.Type != "T" {
 			t.Errorf("%s: got the id %q and the type %q", c.Name, j.event.ID, j.event.Type)
@@ -118,13 +136,13 @@ func TestDecode_ChecksOnlyWhatTheTypeLeavesToEncodingJSON(t *testing.T) {
 	type cents struct{ n int }
 	decodes(t, checkedOrder{"default", `{"s_ku":"TEA"}`}, `{"s_ku":"TEA"}`)
 	decodes(t, struct{ Card json.RawMessage }{json.RawMessage(encrypted)}, `{"card":`+encrypted+`}`)
-	decodes(t, struct{ *order }{}, `{"color":"red"}`)
+	decodes(t, struct{ *Base }{}, `{"color":"red"}`)
 	decodes(t, struct{ Total cents }{cents{n: 0}}, `{"total":{}}`)
 	refuses[struct{ Total cents }](t, "none of the fields", `{"total":{"n":1}}`)
 	decodes(t, shipping{"Oslo"}, `{"address":{"city":"Oslo"},"card":`+encrypted+`}`)
 	decodes(t, struct{ Phone secret }{}, `{"phone":`+encrypted+`}`)
 	refuses[shipping](t, "encrypted", `{"address":`+encrypted+`}`)
-	refuses[node](t, `"Next.Next"`, `{"next":{"next":{"sku":"TEA"}}}`)
+	refuses[node](t, `"Next.Next.Name"`, `{"next":{"next":{"na_me":"TEA"}}}`)
 	refuses[map[string]order](t, "none of the fields", `{"TEA":{"a":1}}`)
 	refuses[struct{ Card any }](t, "encrypted", `{"card":`+encrypted+`}`)
 	refuses[struct{ Card map[string]string }](t, "encrypted", `{"card":`+encrypted+`}`)

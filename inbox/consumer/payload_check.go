@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/internal/jsonpath"
@@ -23,13 +24,17 @@ func (m *misfit) Error() string {
 	return fmt.Sprintf("field %q: %s", strings.Join(m.path, "."), m.reason)
 }
 
-const stillEncrypted = "it is encrypted; set Options.Decrypt"
+const (
+	stillEncrypted = "it is encrypted; set Options.Decrypt"
+	noNumber       = "it is absent or null, so a number would become 0; correct its name, or make it a pointer or omitzero if it is optional"
+)
 
 // inspection looks for what encoding/json has silently left out of valid JSON.
 type inspection struct {
 	encrypted bool // The payload has the marker somewhere.
 	framed    bool // A string can be an encrypted field too.
 	lenient   bool // Only encrypted fields are looked for.
+	nested    bool // The value is inside a struct.
 
 	taken map[string]bool // These encrypted fields go to a type that deals with them.
 }
@@ -38,19 +43,24 @@ type inspection struct {
 func (in inspection) check(s *shape, text []byte, depth int) (rest []byte, m *misfit) {
 	in.lenient = in.lenient || s.isCustom
 	switch {
-	case s.isCustom && !s.isStruct && s.items == nil && in.isEncrypted(text): // Such a type takes an object only on purpose.
+	case s.isCustom && !s.isStruct && s.items.shape == nil && in.isEncrypted(text): // Such a type takes an object only on purpose.
 		in.taken[string(text[:jsonpath.End(text)])] = true
-	case s.isOpen || s.isRaw || in.lenient && !in.encrypted || depth > jsonpath.MaxDepth:
-	case in.isEncrypted(text):
+	case s.isRaw || in.lenient && (s.isOpen || !in.encrypted) || depth > jsonpath.MaxDepth:
+	case s.isOpen && text[0] <= '9' && text[0] != '"' && losesDigits(text[:jsonpath.End(text)]):
+		return nil, &misfit{reason: "an integer is too large for the float64 that an any holds; take an int64, a json.Number or a json.RawMessage"}
+	case !s.isOpen && in.isEncrypted(text):
 		return nil, &misfit{reason: stillEncrypted}
 	case s.isStruct && text[0] == '{':
 		return in.checkObject(s, text, depth)
-	case s.items != nil && (text[0] == '{' || text[0] == '['):
+	case s.items.shape != nil && (text[0] == '{' || text[0] == '['):
 		for rest = jsonpath.SkipSeparators(text[1:]); rest[0] != '}' && rest[0] != ']'; rest = jsonpath.SkipSeparators(rest) {
 			if text[0] == '{' {
 				_, rest = cutName(rest)
 			}
-			if rest, m = in.check(s.items, rest, depth+1); m != nil {
+			if s.items.isNeeded && rest[0] == 'n' && !in.lenient {
+				return nil, &misfit{reason: "an item is null, and would become 0; make the items pointers"}
+			}
+			if rest, m = in.check(s.items.shape, rest, depth+1); m != nil {
 				return nil, m
 			}
 		}
@@ -61,6 +71,8 @@ func (in inspection) check(s *shape, text []byte, depth int) (rest []byte, m *mi
 
 func (in inspection) checkObject(s *shape, text []byte, depth int) (rest []byte, m *misfit) {
 	filled, unread, next, hasMembers := make([]int, 0, 16), make([][]byte, 0, 8), 0, false
+	isTop := !in.nested
+	in.nested = true
 	for rest = jsonpath.SkipSeparators(text[1:]); rest[0] != '}'; rest = jsonpath.SkipSeparators(rest) {
 		var name []byte
 		name, rest = cutName(rest)
@@ -76,8 +88,10 @@ func (in inspection) checkObject(s *shape, text []byte, depth int) (rest []byte,
 		f := &s.fields[i]
 		if filled, next = append(filled, i), i+1; f.isOpen && in.isEncrypted(rest) {
 			return nil, &misfit{[]string{f.name}, stillEncrypted}
+		} else if f.isNeeded && rest[0] == 'n' && !in.lenient {
+			return nil, &misfit{[]string{f.name}, noNumber}
 		}
-		if !in.encrypted && rest[0] != '{' && rest[0] != '[' {
+		if !in.encrypted && !f.isOpen && rest[0] != '{' && rest[0] != '[' {
 			rest = skipValue(rest)
 		} else if rest, m = in.check(f.shape, rest, depth+1); m != nil {
 			m.path = slices.Insert(m.path, 0, f.name)
@@ -87,10 +101,24 @@ func (in inspection) checkObject(s *shape, text []byte, depth int) (rest []byte,
 	if in.lenient {
 		return rest[1:], nil
 	}
-	if m = s.findMisspelled(filled, unread); m == nil && hasMembers && len(filled) == 0 && s.requires {
+	if m = s.findMisspelled(filled, unread); m == nil && hasMembers && len(filled) == 0 && s.requires && (isTop || len(s.fields) == 0) {
 		m = &misfit{reason: "the object has none of the fields of " + s.name + "; correct their names, or make them pointers if all may be absent"}
 	}
+	for i := 0; i < len(s.fields) && m == nil; i++ {
+		if s.fields[i].isNeeded && (i >= len(filled) || filled[i] != i) && !slices.Contains(filled, i) {
+			m = &misfit{[]string{s.fields[i].name}, noNumber}
+		}
+	}
 	return rest[1:], m
+}
+
+// losesDigits holds for an integer that is no float64, and is not how one is written either.
+func losesDigits(number []byte) bool {
+	if len(number) < 16 || bytes.ContainsAny(number, ".eE") {
+		return false
+	}
+	f, _ := strconv.ParseFloat(string(number), 64)
+	return strconv.FormatFloat(f, 'f', 0, 64) != string(number) && strconv.FormatFloat(f, 'f', -1, 64) != string(number)
 }
 
 var encryptedField = regexp.MustCompile(`\{\s*"\$encrypted"\s*:\s*"[^"\\]*"\s*\}`)

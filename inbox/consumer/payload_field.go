@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -51,7 +50,7 @@ func locate(t reflect.Type, value []byte, depth int) *fieldError {
 	if json.Unmarshal(value, reflect.New(t).Interface()) == nil {
 		return nil
 	}
-	if depth > 0 && !reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
+	if depth > 0 && !shapeOf(t).isCustom {
 		for _, part := range partsOf(t, value) {
 			if inner := locate(part.t, part.value, depth-1); inner != nil {
 				inner.path = append(part.path, inner.path...)
@@ -80,11 +79,9 @@ func partsOf(t reflect.Type, value []byte) (parts []valuePart) {
 			elements = append(elements, members[name])
 			continue
 		}
-		for _, f := range reflect.VisibleFields(t) {
-			tag, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-			if own := cmp.Or(tag, f.Name); f.IsExported() && strings.EqualFold(own, name) {
-				parts = append(parts, valuePart{[]string{own}, f.Type, members[name]})
-			}
+		if s := shapeOf(t); s.reads(name) {
+			f := s.layout.Fields[s.field([]byte(name), 0)]
+			parts = append(parts, valuePart{[]string{f.JSON}, f.Type, members[name]})
 		}
 	}
 	if kind := t.Kind(); kind == reflect.Map || kind == reflect.Slice || kind == reflect.Array {

@@ -2,8 +2,6 @@ package consumer
 
 import (
 	"bytes"
-	"cmp"
-	"encoding/json"
 	"errors"
 	"reflect"
 	"slices"
@@ -36,7 +34,7 @@ func decodeLayer(t reflect.Type, value []byte) layer {
 		l.members[strings.ToLower(string(name))] = true
 	}
 	filled := func(name string) bool { return l.members[name] }
-	if unmarshalsItself(t) {
+	if shapeOf(t).isCustom {
 		// Names say nothing about such a type, so look at what changed. A copy of the input fits every layer alike.
 		defaults := unmarshalLayer(t, []byte("{}"))
 		filled = func(name string) bool {
@@ -58,35 +56,26 @@ func unmarshalLayer(t reflect.Type, value []byte) (l layer) {
 		if recover() != nil { // An UnmarshalJSON method need not expect the layers that it was not written for.
 			l.err = errors.New("the type's UnmarshalJSON panicked")
 		}
-		if structType(t) != nil {
-			l.addFields(l.body, unmarshalsItself(t), maxFieldDepth)
+		s, body := shapeOf(t), l.body
+		for body.Kind() == reflect.Pointer {
+			body = body.Elem()
+		}
+		fields := s.layout.Fields
+		if s.isCustom {
+			fields = slices.Concat(fields, s.layout.Hidden)
+		}
+		for _, f := range fields {
+			l.fields[strings.ToLower(f.JSON)] = reflect.Zero(f.Type)
+			if !body.IsValid() {
+				continue
+			}
+			if field, err := body.FieldByIndexErr(f.Index); err == nil {
+				l.fields[strings.ToLower(f.JSON)] = field
+			}
 		}
 	}()
 	l.err = unmarshal(value, l.body.Addr().Interface())
 	return l
-}
-
-// addFields collects the fields that encoding/json would set, or all of them.
-func (l layer) addFields(v reflect.Value, all bool, depth int) {
-	t := structType(v.Type())
-	for v.Kind() == reflect.Pointer {
-		v = v.Elem()
-	}
-	if !v.IsValid() {
-		v = reflect.Zero(t)
-	}
-	for i := range t.NumField() {
-		f := t.Field(i)
-		tag := f.Tag.Get("json")
-		switch name, _, _ := strings.Cut(tag, ","); {
-		case f.Anonymous && name == "" && structType(f.Type) != nil && depth > 0:
-			l.addFields(v.Field(i), all, depth-1)
-		case tag != "-" && (f.IsExported() || f.Anonymous):
-			l.fields[strings.ToLower(cmp.Or(name, f.Name))] = v.Field(i)
-		case all:
-			l.fields[strings.ToLower(f.Name)] = v.Field(i)
-		}
-	}
 }
 
 // readsPayload reports whether the type took anything from the member "payload".
@@ -97,26 +86,6 @@ func (l layer) readsPayload() bool {
 // covers reports whether l fills every field that other does.
 func (l layer) covers(other layer) bool {
 	return !slices.ContainsFunc(other.filled, func(name string) bool { return !slices.Contains(l.filled, name) })
-}
-
-// agreesWith reports whether l has every value that other was given.
-func (l layer) agreesWith(other layer) bool {
-	return !slices.ContainsFunc(other.filled, func(name string) bool { return !sameValue(l.fields[name], other.fields[name]) })
-}
-
-// structType returns the struct that t is or points to, or nil.
-func structType(t reflect.Type) reflect.Type {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	if t.Kind() != reflect.Struct {
-		return nil
-	}
-	return t
-}
-
-func unmarshalsItself(t reflect.Type) bool {
-	return reflect.PointerTo(structType(t)).Implements(reflect.TypeFor[json.Unmarshaler]())
 }
 
 func sameValue(a, b reflect.Value) bool {

@@ -42,10 +42,16 @@ func wrappings(payload string) (all []string) {
 	return all
 }
 
+// withDeclaration declares columns if the value is from withFields, and otherwise denies them.
+func withDeclaration(value string) Event {
+	columns := strings.HasSuffix(strings.TrimRight(value, "}"), `,"eventType":"T"`)
+	return Event{Payload: []byte(value), payloadColumns: &columns}
+}
+
 func decodes[T any](t *testing.T, want T, values ...string) {
 	t.Helper()
 	for _, value := range values {
-		if got, err := Decode[T](Event{Payload: []byte(value)}); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := Decode[T](withDeclaration(value)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %+v, %v; want %+v", value, got, err, want)
 		}
 	}
@@ -54,7 +60,7 @@ func decodes[T any](t *testing.T, want T, values ...string) {
 func refuses[T any](t *testing.T, cause string, values ...string) {
 	t.Helper()
 	for _, value := range values {
-		got, err := Decode[T](Event{Payload: []byte(value)})
+		got, err := Decode[T](withDeclaration(value))
 		if classOf(err) != ClassUndecodable || !strings.Contains(err.Error(), cause) || strings.Contains(err.Error(), "TEA") {
 			t.Errorf("%q: got %+v, %v; want an error with %q", value, got, err, cause)
 		}

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -11,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/consumerlink"
-	"github.com/postrider/postrider/internal/eventtype"
 	"github.com/postrider/postrider/internal/failure"
 	"github.com/postrider/postrider/outbox"
 )
@@ -25,13 +25,14 @@ type Registration struct {
 
 // On registers a handler for events of one type whose payload is JSON that fits T. Fields that T does not have are
 // ignored: producers add fields before consumers know them. These are permanent failures: a payload that does not parse
-// or fit, an object with none of a struct's fields unless all are optional, a field that is spelled differently or still
-// encrypted, and a tombstone unless T can be nil or has no fields.
+// or fit, one with none of a struct's fields unless all are optional, a number that is absent or null unless it is optional,
+// a field that is spelled differently or still encrypted, and a tombstone unless T can be nil or has no fields.
+// A T that cannot read the fields that it writes makes Run fail.
 //
 // The relay's envelopes and JSON formats are removed first, unless T describes the wrapper itself: a struct with
 // its fields, or a map, interface or json.RawMessage that the whole value fits. Binary Avro is a permanent failure.
 func On[T any](eventType string, handle func(ctx context.Context, tx *sql.Tx, e Event, body T) error) Registration {
-	return Registration{types: []string{eventType}, handle: func(ctx context.Context, tx *sql.Tx, e Event) error {
+	return Registration{types: []string{eventType}, err: checkType[T](), handle: func(ctx context.Context, tx *sql.Tx, e Event) error {
 		body, err := Decode[T](e)
 		if err != nil {
 			return err
@@ -44,7 +45,7 @@ func On[T any](eventType string, handle func(ctx context.Context, tx *sql.Tx, e 
 func Handle[T outbox.Typed](handle func(ctx context.Context, tx *sql.Tx, e Event, body T) error) Registration {
 	name, err := nameOf(reflect.TypeFor[T]())
 	r := On(name, handle)
-	r.err = err
+	r.err = cmp.Or(err, r.err)
 	return r
 }
 
@@ -61,18 +62,30 @@ func nameOf(t reflect.Type) (name string, err error) {
 		zero = reflect.New(t.Elem())
 	}
 	defer func() {
-		if _ = recover(); name == "" { // The method may follow a nil pointer in the zero value.
-			err = fmt.Errorf("OutboxEvent must return the event's Type for the zero value of %s", t)
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("OutboxEvent panicked on the zero value of %s: %v; check for nil in it, or name the type with consumer.On", t, cause)
+		} else if name == "" {
+			err = fmt.Errorf("OutboxEvent returns no Type for the zero value of %s; return a constant, or name the type with consumer.On", t)
 		}
 	}()
 	if typed, ok := zero.Interface().(outbox.Typed); ok {
 		name = typed.OutboxEvent().Type
 	}
-	return name, eventtype.Check(t)
+	return name, nil
 }
 
-// Decode reads an event's payload as On does, for other handlers. Its error is permanent.
+func checkType[T any]() error {
+	if s := shapeOf(reflect.TypeFor[T]()); s.fault != "" {
+		return &consumerlink.SetupError{Reason: "a handler cannot read a " + s.name + ": " + s.fault}
+	}
+	return nil
+}
+
+// Decode reads an event's payload as On does, for other handlers. Its error is permanent, or stops the consumer if On would refuse T.
 func Decode[T any](e Event) (body T, err error) {
+	if err = checkType[T](); err != nil {
+		return body, err
+	}
 	if body, err = decodeEvent[T](e); err != nil {
 		return body, classify(ClassUndecodable, failure.Public(fmt.Errorf("decode %s: %s", e.Type, sanitise(err))))
 	}

@@ -60,10 +60,10 @@ func ignore[T any](context.Context, *sql.Tx, Event, T) error { return nil }
 func TestHandle_MistakenTypeFailsAtStart(t *testing.T) {
 	t.Parallel()
 	for want, r := range map[string]Registration{
-		"capitalize field no":                 Handle(ignore[hiddenFields]),
-		"zero value of consumer.namedByValue": Handle(ignore[namedByValue]),
-		"zero value of *consumer.nilInZero":   Handle(ignore[*nilInZero]),
-		"zero value of outbox.Typed":          Handle(ignore[outbox.Typed]),
+		"capitalize field no":                               Handle(ignore[hiddenFields]),
+		"zero value of consumer.namedByValue":               Handle(ignore[namedByValue]),
+		"panicked on the zero value of *consumer.nilInZero": Handle(ignore[*nilInZero]),
+		"zero value of outbox.Typed":                        Handle(ignore[outbox.Typed]),
 	} {
 		if err := New(Options{Handler: Types(r)}).Run(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

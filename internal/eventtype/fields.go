@@ -1,3 +1,4 @@
+// Package eventtype finds mistakes in a Go type that is used as a JSON payload.
 package eventtype
 
 import (
@@ -19,17 +20,18 @@ type Field struct {
 
 // Layout is a struct as encoding/json sees it.
 type Layout struct {
-	Fields []Field
-	Hidden string // an unexported field that may hold data
+	Fields  []Field
+	Hidden  []Field // These are unexported, and may hold data.
+	Mistake string  // It names a field that was meant to be written and read, and is not.
 
-	mistake string // It names a field that was meant to be written, and is not.
+	opaque []reflect.StructField // These embedded structs have only hidden fields.
 }
 
 // LayoutOf takes a struct type.
 func LayoutOf(t reflect.Type) Layout {
 	var all Layout
 	all.add(t, nil, false, []reflect.Type{t})
-	l := Layout{Hidden: all.Hidden, mistake: all.mistake}
+	l := Layout{Hidden: all.Hidden, Mistake: all.Mistake, opaque: all.opaque}
 	for _, f := range all.Fields {
 		// The least nested field wins, and of several such, the one that has its name from a tag.
 		rivals := slices.DeleteFunc(slices.Clone(all.Fields), func(o Field) bool {
@@ -38,7 +40,7 @@ func LayoutOf(t reflect.Type) Layout {
 		if len(rivals) == 1 {
 			l.Fields = append(l.Fields, f)
 		} else if !slices.ContainsFunc(rivals, func(o Field) bool { return len(o.Index) < len(f.Index) || o.named != f.named }) {
-			l.mistake = "has two fields named " + f.JSON + ", so neither would be written; rename one in its json tag"
+			l.Mistake = "has two fields named " + f.JSON + ", so neither would be written; rename one in its json tag"
 		}
 	}
 	return l
@@ -56,19 +58,21 @@ func (l *Layout) add(t reflect.Type, index []int, optional bool, outer []reflect
 		switch {
 		case tag == "-" || f.Name == "_" || isLock(inner):
 		case embedded && name == "":
-			before := len(l.Fields)
+			before, hidden := len(l.Fields), len(l.Hidden)
 			if !slices.Contains(outer, inner) {
 				l.add(inner, f.Index, mayLack, append(slices.Clip(outer), inner))
 			}
-			if len(l.Fields) == before && marshals(reflect.PointerTo(inner)) {
-				l.mistake = "embeds " + inner.String() + ", which would not be written; give that field a name"
+			if len(l.Fields) == before && Marshals(reflect.PointerTo(inner)) {
+				l.Mistake = "embeds " + inner.String() + ", which would not be written; give that field a name"
+			} else if len(l.Fields) == before && len(l.Hidden) > hidden {
+				l.opaque = append(l.opaque, f)
 			}
 		case f.IsExported() || embedded:
 			l.Fields = append(l.Fields, Field{f, cmp.Or(name, f.Name), mayLack || has("omitempty") || has("omitzero"), name != "", has("omitzero")})
 		case tagged:
-			l.mistake = "has a json tag on its unexported field " + f.Name + "; capitalize that name"
+			l.Mistake = "has a json tag on its unexported field " + f.Name + "; capitalize that name"
 		case f.Type.Size() > 0:
-			l.Hidden = f.Name
+			l.Hidden = append(l.Hidden, Field{StructField: f, JSON: f.Name})
 		}
 	}
 }

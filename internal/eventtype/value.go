@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -14,10 +15,14 @@ import (
 
 // Marshal is json.Marshal, but fails with the field's name where that would drop or alter a value.
 func Marshal(value any) ([]byte, error) {
-	if err := Check(reflect.TypeOf(value)); err != nil {
-		return nil, err
-	}
 	text, err := json.Marshal(value) // It comes first, because it refuses a cycle.
+	if unsupported := (*json.UnsupportedTypeError)(nil); err != nil && errors.As(err, &unsupported) {
+		for _, f := range writingOf(indirect(reflect.TypeOf(value))).Fields {
+			if f.Type == unsupported.Type {
+				return nil, fmt.Errorf(`field %s of %T cannot be JSON; remove it, or tag it json:"-"`, f.Name, value)
+			}
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -53,11 +58,11 @@ func writingOf(t reflect.Type) *writing {
 	if w, ok := known.(*writing); ok {
 		return w
 	}
-	w := &writing{byValue: marshals(t), byPointer: marshals(reflect.PointerTo(t))}
+	w := &writing{byValue: Marshals(t), byPointer: Marshals(reflect.PointerTo(t))}
 	if t.Kind() == reflect.Struct && !isLock(t) {
 		w.Layout = LayoutOf(t)
 		for i := range t.NumField() {
-			if f := t.Field(i); f.Anonymous && (marshals(f.Type) || marshals(reflect.PointerTo(f.Type))) {
+			if f := t.Field(i); f.Anonymous && (Marshals(f.Type) || Marshals(reflect.PointerTo(f.Type))) {
 				w.embedded = append(w.embedded, i)
 			}
 		}
@@ -66,7 +71,8 @@ func writingOf(t reflect.Type) *writing {
 	return w
 }
 
-func marshals(t reflect.Type) bool {
+// Marshals reports whether a type writes itself.
+func Marshals(t reflect.Type) bool {
 	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
@@ -111,13 +117,19 @@ func findLoss(v reflect.Value) *loss {
 func isScalar(kind reflect.Kind) bool { return kind <= reflect.Complex128 }
 
 func (w *writing) findInFields(v reflect.Value) *loss {
-	switch isEmpty := len(w.Fields) == 0 && w.Hidden != ""; {
+	switch isEmpty := len(w.Fields) == 0 && len(w.Hidden) > 0; {
 	case isEmpty && w.byPointer:
 		return &loss{in: v.Type(), reason: "writes itself only through a pointer, and would become {}; make it a pointer"}
-	case w.mistake != "":
-		return &loss{in: v.Type(), reason: w.mistake}
+	case w.Mistake != "":
+		return &loss{in: v.Type(), reason: w.Mistake}
 	case isEmpty:
-		return &loss{in: v.Type(), reason: `has no exported fields, and would become {}; export them, add a MarshalJSON method, or tag it json:"-"`}
+		return &loss{in: v.Type(), reason: "has no exported fields, and would become {}; capitalize field " + w.Hidden[0].Name +
+			`, add a MarshalJSON method, or tag it json:"-"`}
+	}
+	for _, f := range w.opaque {
+		if field, err := v.FieldByIndexErr(f.Index); err == nil && reflect.Indirect(field).IsValid() {
+			return &loss{in: v.Type(), reason: "embeds " + f.Type.String() + `, none of whose fields would be written; export them, or tag it json:"-"`}
+		}
 	}
 	for i := range w.Fields {
 		f := &w.Fields[i]

@@ -40,7 +40,7 @@ func Open(value []byte) (Kind, map[string]jsonpath.Value) {
 	}
 	switch {
 	case m["payload"] == nil:
-	case fields:
+	case fields && len(m) > 1:
 		return Fields, m
 	case m["eventId"] != nil && m["eventType"] != nil && m["aggregateId"] != nil &&
 		(len(m) == 4 || len(m) == 5 && m["occurredAt"] != nil):

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -53,7 +54,17 @@ func open(t testing.TB, c *consumer.Consumer) consumerlink.Direct {
 	return direct
 }
 
-func topicOf(e outbox.Event) string { return cmp.Or(e.Topic, e.AggregateType+"-events") }
+// topicOf takes a prefix of all the consumer's topics for that of a stage, which the relay's template adds.
+func topicOf(direct consumerlink.Direct, e outbox.Event) string {
+	name := e.AggregateType + "-events"
+	for _, topic := range direct.Topics {
+		stage, found := strings.CutSuffix(topic, "."+name)
+		if found && !slices.ContainsFunc(direct.Topics, func(other string) bool { return !strings.HasPrefix(other, stage+".") }) {
+			return cmp.Or(e.Topic, topic)
+		}
+	}
+	return cmp.Or(e.Topic, name)
+}
 
 // offsets grow across runs too, for fences that go by the offset.
 var offsets atomic.Int64
@@ -65,7 +76,7 @@ func deliver(t testing.TB, direct consumerlink.Direct, e outbox.Event) error {
 	if e.ID == "" {
 		e.ID = outbox.NewID()
 	}
-	r := &kgo.Record{Topic: topicOf(e), Key: e.Key, Value: e.Payload, Timestamp: time.Now(), Offset: offsets.Add(1)}
+	r := &kgo.Record{Topic: topicOf(direct, e), Key: e.Key, Value: e.Payload, Timestamp: time.Now(), Offset: offsets.Add(1)}
 	if r.Key == nil {
 		r.Key = []byte(e.AggregateID)
 	}

@@ -20,7 +20,8 @@ const maxRounds = 100
 // It reads the whole table, so give each test its own schema or database.
 //
 // It leaves out events that are not due, and those for other topics. An event's topic is its Topic, or else the relay's
-// default, such as Order-events. The rows are not changed; on a second call, the inbox skips what the first has applied.
+// default, such as Order-events. That may follow a prefix that all of the consumer's topics share, as in prod.Order-events.
+// The rows are not changed; on a second call, the inbox skips what the first has applied.
 func Drain(t testing.TB, c *consumer.Consumer, options outbox.Options) {
 	t.Helper()
 	d := newDrain(t, c, options)
@@ -101,8 +102,8 @@ func (d *drain) undelivered() (events []outbox.Event) {
 		switch {
 		case e.ID == "":
 			d.t.Fatal("drain the outbox: an event has no id; pass such events to Deliver")
-		case !d.direct.Reads(topicOf(e)):
-			d.otherTopics[topicOf(e)] = true
+		case !d.direct.Reads(topicOf(d.direct, e)):
+			d.otherTopics[topicOf(d.direct, e)] = true
 		case !d.delivered[e.ID]:
 			events = append(events, e)
 		}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -115,4 +117,30 @@ func TestDeliver_FindsAFenceThatLetsDuplicatesPass(t *testing.T) {
 	w := small(t, 1)
 	c := consumer.New(w.options(func(o *consumer.Options) { o.Fence = forgetful{inbox.New(w.dialect, "g", inbox.Options{})} }))
 	require.ErrorContains(t, consumertest.Deliver(t, c, placed{No: "1"}), "applied again")
+}
+
+func TestDrain_KnowsTheTopicsOfAStage(t *testing.T) {
+	t.Parallel()
+	for topics, want := range map[string][]string{
+		"prod.Order-events prod.Payout-events": {"prod.Order-events", "prod.Payout-events"},
+		"billing.Order-events Payout-events":   {"Payout-events"},
+		"prod.BackOrder-events prod.audit":     {"prod.audit"},
+	} {
+		w := small(t, 1)
+		_, err := schema.Apply(t.Context(), w.db, w.dialect, schema.Outbox)
+		require.NoError(t, err)
+		tx, err := w.db.Begin()
+		require.NoError(t, err)
+		require.NoError(t, outbox.New(w.dialect, outbox.Options{}).Write(t.Context(), tx,
+			outbox.Event{AggregateType: "Order", AggregateID: "1", Type: "T"}, outbox.Event{AggregateType: "Payout", AggregateID: "1", Type: "T"},
+			outbox.Event{AggregateType: "Order", AggregateID: "1", Type: "T", Topic: "prod.audit"}))
+		require.NoError(t, tx.Commit())
+		var got []string
+		consumertest.Drain(t, consumer.New(consumer.Options{Group: "g", Topics: strings.Fields(topics), DB: w.db, Dialect: w.dialect,
+			Handler: func(_ context.Context, _ *sql.Tx, e consumer.Event) error {
+				got = append(got, e.Topic)
+				return nil
+			}}), outbox.Options{})
+		require.Equal(t, want, slices.Compact(got))
+	}
 }
