@@ -6,6 +6,7 @@ import logging
 import random
 import re
 from collections.abc import Sequence
+from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any, Literal, NamedTuple
@@ -49,6 +50,9 @@ TYPES = {
     "renamed": model(lastName=TEXT, last_name=TEXT),
     "customer": model(name=str, address=model(street=str, zipCode=TEXT)),
     "envelope": model(eventId=str, payload=Order),
+    "account": model(id=int, tenant=TEXT),
+    "payment": model(no=str, amount=int, gift=(bool, False), total=model(cents=int)),
+    "timed": model(at=datetime),
     "empty": model(),
     "map": dict,
 }
@@ -73,11 +77,12 @@ def refusal(*arguments, **options):
 
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
 def test_the_shared_cases(case):
-    given, key_file = (TYPES[case["into"]], case["value"], case.get("headers", OWN)), KEYS if "keys" in case else None
+    given = TYPES[case["into"]], case["value"], case.get("headers", OWN)
+    options = {"key_file": KEYS if "keys" in case else None, "payload_columns": case.get("columns")}
     if "fails" in case:
-        assert case["fails"] in refusal(*given, key_file=key_file)
+        assert case["fails"] in refusal(*given, **options)
     else:
-        event = receive(*given, key_file=key_file)
+        event = receive(*given, **options)
         assert (event.id, to_jsonable_python(event.payload, exclude_none=True)) == (case.get("id", "e1"), case["gets"])
 
 

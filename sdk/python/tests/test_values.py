@@ -1,13 +1,14 @@
 """The writer keeps every value of a payload, or refuses it."""
 
 import dataclasses
+import functools
 import json
 import math
 import random
 import warnings
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
-from typing import Annotated
+from typing import Annotated, Any
 
 import pydantic
 import pytest
@@ -60,6 +61,36 @@ class Undeclared(Marker):
         self.amount = 1
 
 
+class Extended(Marked):
+    def __init__(self):
+        self.no = "hush"
+
+
+class PlainBase:
+    def __init__(self):
+        self.id, self._pending = "hush", []
+
+    @functools.cached_property
+    def label(self):
+        return "cached"
+
+
+@dataclasses.dataclass
+class WithPlainBase(PlainBase):
+    amount: int = 1
+
+    def __post_init__(self):
+        super().__init__()
+
+
+@dataclasses.dataclass
+class WithCache(PlainBase):
+    amount: int = 1
+
+    def __post_init__(self):
+        self._length = len(self.label)
+
+
 def holding(kind, value, **config):
     return model(config=config, data=kind)(data=value)
 
@@ -72,7 +103,9 @@ def holding(kind, value, **config):
         ({"a": [holding(dict[str, list[Empty]], {"b": [Paid()]})]}, r"payload\.a\[\]\.data\.b\[\] is a Paid"),
         (RootModel[list[Empty]]([Paid()]), r"payload\[\] is a Paid"),
         (holding(Marker, Marked()), r"payload\.data is a Marked"),
-        (Undeclared(), "attributes are no fields"),
+        (Undeclared(), r"payload\.amount is no field of Undeclared"),
+        (holding(Any, Extended()), r"payload\.data\.no is no field of Extended"),
+        (WithPlainBase(), r"payload\.id is no field of WithPlainBase"),
         (model(a=int, b=int).model_construct(a=1), r"payload\.b is not loaded or not set"),
         (holding(float, math.nan), r"payload\.data is not a finite number"),
         (holding(list[float | None], [math.inf]), r"payload\.data\[\] is not a finite number"),
@@ -93,6 +126,7 @@ def test_a_value_that_would_be_lost_is_refused_by_name(payload, message):
         (holding(Marker, Marker()), {}),
         (holding(Empty, Hiding()), {}),
         (holding(Silent, Silent()), {}),
+        ({"data": WithCache()}, {"amount": 1}),
         (holding(Paid, WithPassword()), {"amount": 1}),
         (holding(SerializeAsAny[Empty], Paid()), {"amount": 1}),
         (holding(Annotated[Paid, PlainSerializer(lambda _: {})], Paid()), {}),

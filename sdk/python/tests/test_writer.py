@@ -173,7 +173,6 @@ class Upload(BaseModel):
 
 REFUSED = [
     ({"payload": '{"a": 1}'}, "ambiguous"),
-    ({"payload": None}, "is None"),
     ({"payload": Invitation(codes=["hush"])}, r"payload\.codes\[\] is a secret.*payloads\.md"),
     ({"payload": {"nested": Invitation(codes=["hush"])}}, "is a secret"),
     ({"payload": Person(born="hush")}, "is a secret"),
@@ -184,6 +183,8 @@ REFUSED = [
     ({"aggregate_id": id}, "the id itself"),
     ({"aggregate_id": Effect.seq}, "the id itself"),
     ({"aggregate_id": Effect()}, "the id itself"),
+    *(({"aggregate_id": value}, "the id itself") for value in ((42,), b"42", 42.0, True, Decimal("42.0"))),
+    ({"event_id": b"42"}, "event_id is a bytes"),
     ({"aggregate_id": Enum("Sku", {"A": "a"}, type=str).A}, "pass its value"),
     ({"aggregate_id": ""}, "aggregate_id is empty"),
     ({"aggregate_id": "é" * 256}, "256 characters"),
@@ -208,7 +209,7 @@ ACCEPTED = [
     {"payload": {"stars": "**********"}},
     {"payload": b"x" * (7 << 20)},  # PyMySQL doubles bytes, and MariaDB takes 16 MiB by default.
     {"aggregate_id": "é" * 255, "event_id": "x" * 64, "topic": "a.b_c-1", "message_key": "k" * 512},
-    *({"aggregate_id": value} for value in (uuid.uuid4(), Decimal(1), (1, 2), StrEnum("Sku", "a").a)),
+    *({"aggregate_id": value} for value in (uuid.uuid4(), Decimal(1), StrEnum("Sku", "a").a)),
     {"aggregate_id": 0, "message_key": "", "topic": None},
     {"headers": {"a": "x" * 65_527}},
 ]

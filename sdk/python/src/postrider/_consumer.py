@@ -140,6 +140,8 @@ class Consumer(_Base):
         key_file: The relay's protect.encryption_key_file, with which encrypted fields are decrypted.
         identify: Returns a record's id and type. Where it returns None, the usual ones apply.
         decode: Gets a record and its handler's model. It returns the payload, a dict to validate, or JSON as bytes.
+        payload_columns: Whether members beside a value's "payload" are the relay's record.value.fields, or the event's
+            own. Without it, such a value is undecodable, unless the handler takes a dict or has a field "payload".
     """
 
     def __init__(
@@ -163,9 +165,11 @@ class Consumer(_Base):
         key_file: str | os.PathLike[str] | None = None,
         identify: Identify | None = None,
         decode: Decode | None = None,
+        payload_columns: bool | None = None,
     ) -> None:
         options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency, batch
-        more = on_dead_letter, continue_on_loss, shutdown_timeout, start, Reader(key_file, identify, decode)
+        reader = Reader(key_file, identify, decode, payload_columns)
+        more = on_dead_letter, continue_on_loss, shutdown_timeout, start, reader
         super().__init__(Sessions.of_sync(engine), handlers, *options, *more)
 
     def __enter__(self) -> Self:
@@ -216,9 +220,11 @@ class AsyncConsumer(_Base):
         key_file: str | os.PathLike[str] | None = None,
         identify: Identify | None = None,
         decode: Decode | None = None,
+        payload_columns: bool | None = None,
     ) -> None:
         options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency, batch
-        more = on_dead_letter, continue_on_loss, shutdown_timeout, start, Reader(key_file, identify, decode)
+        reader = Reader(key_file, identify, decode, payload_columns)
+        more = on_dead_letter, continue_on_loss, shutdown_timeout, start, reader
         super().__init__(Sessions.of_async(engine), handlers, *options, *more)
 
     async def __aenter__(self) -> Self:

@@ -10,10 +10,11 @@ from typing import Any, Union, get_args, get_origin
 from pydantic import PydanticUndefinedAnnotation, PydanticUserError, TypeAdapter, ValidationError
 from pydantic_core import from_json
 
+from ._assigning import assign
 from ._errors import RejectedError
 from ._inspection import Inspection, parse
 from ._keys import MARKER
-from ._shape import ENCRYPTED, MEMBERS, NUMBERS, Shape, shape_of
+from ._shape import ENCRYPTED, MEMBERS, NUMBERS, TIMES, UNSET, Shape, shape_of
 
 _SKELETON = bytes.maketrans(b":[]}eE", b",,,,..")
 
@@ -53,7 +54,7 @@ class Decoder:
         raise RejectedError("undecodable", message)
 
     def from_json(self, value: bytes, *, framed: bool, is_secret: bool) -> object:
-        risks = self.shape.risks & (MEMBERS | (ENCRYPTED if MARKER in value else 0))
+        risks = self.shape.risks & (MEMBERS | TIMES | UNSET | (ENCRYPTED if MARKER in value else 0))
         if self.shape.risks & NUMBERS and _may_have_fraction(value):
             risks |= NUMBERS
         try:
@@ -68,19 +69,21 @@ class Decoder:
                     "undecodable", "the payload is not JSON, or is beyond the parser's limits"
                 ) from None
             payload = self._validate_json(json.dumps(data) if inspection.has_changed else value)
+            _settle(inspection, payload, lambda: self._validate_json(json.dumps(data)))
+            assign(self.shape, payload, data)
         except ValidationError as error:
             raise self._refusal(error, is_secret) from None
-        _settle(inspection, payload, lambda: self._validate_json(json.dumps(data)))
         return payload
 
     def from_python(self, data: object, *, encrypted: bool, framed: bool) -> object:
-        inspection = Inspection(MEMBERS | NUMBERS | (ENCRYPTED if encrypted else 0), framed=framed)
+        inspection = Inspection(MEMBERS | NUMBERS | TIMES | (ENCRYPTED if encrypted else 0), framed=framed)
         data = inspection.visit(self.shape, data, "payload")
         try:
             payload = self._adapter.validate_python(data)
+            _settle(inspection, payload, lambda: self._adapter.validate_python(data))
+            assign(self.shape, payload, data)
         except ValidationError as error:
             raise self._refusal(error, encrypted) from None
-        _settle(inspection, payload, lambda: self._adapter.validate_python(data))
         return payload
 
     def _refusal(self, error: ValidationError, is_secret: bool) -> RejectedError:

@@ -3,9 +3,11 @@
 import json
 import re
 from collections.abc import Mapping
+from decimal import Decimal
 from enum import Enum
+from uuid import UUID
 
-from sqlalchemy import ColumnElement, inspect
+from sqlalchemy import ColumnElement
 
 from ._outbox_table import OutboxTable
 
@@ -17,16 +19,17 @@ _UNSTORABLE = re.compile("[\0\ud800-\udfff]")
 TOPIC_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}")
 
 
-def check_aggregate_id(value: object) -> None:
-    """Its text is the record's key, so it must be the same for each event of an aggregate, and only for those."""
+def check_id(name: str, value: object) -> None:
+    """Its text is stored, so that must be the same wherever the id comes from. Decimal is what a NUMERIC column has."""
     if type(value) is str or type(value) is int:
         return
     if value is None:
-        raise ValueError("aggregate_id is None; call session.flush() first, so that the new row has its id")
+        raise ValueError(f"{name} is None; call session.flush() first, so that the new row has its id")
     if isinstance(value, Enum) and str(value) != str(value.value):
-        raise TypeError("aggregate_id is an enum, whose text is not its value; pass its value")
-    if not isinstance(value, str | int) and (callable(value) or inspect(value, raiseerr=False) is not None):
-        raise TypeError(f"aggregate_id is a {type(value).__name__}; pass the id itself, such as order.id")
+        raise TypeError(f"{name} is an enum, whose text is not its value; pass its value")
+    is_whole = isinstance(value, Decimal) and value.as_tuple().exponent == 0
+    if isinstance(value, bool) or not (is_whole or isinstance(value, str | int | UUID)):
+        raise TypeError(f"{name} is a {type(value).__name__}; pass the id itself as a str, an int or a UUID")
 
 
 def check_names(row: Mapping[str, object], table: OutboxTable) -> None:

@@ -1,15 +1,18 @@
 """Walks a parsed payload beside its handler's type, to mend or find what pydantic would silently misread."""
 
 import json
+import re
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any
+from typing import Any, cast
 
 from ._errors import RejectedError
 from ._keys import STRING_FIELD
 from ._shape import ENCRYPTED, Default, Shape, spelling
 
 _MAX_NAME = 200
+_DIGITS = re.compile(r"[+-]?[0-9]+\.?[0-9]*")
+_PRESENT = 946_684_800, 4_102_444_800  # These are the years 2000 and 2100, in seconds.
 
 
 class _Number(float):
@@ -58,6 +61,11 @@ class Inspection:
             is_alone = shape.kinds <= {"decimal", "none"} and not shape.has_validator
             if is_alone or Decimal(value.text) != Decimal(repr(value)):
                 return self._changed(value.text)
+        elif shape.guesses and (isinstance(value, int | float) or _is_quoted_number(shape, value)):
+            number, (first, last) = float(cast(str, value)), _PRESENT
+            if "date" not in shape.guesses or not (first <= number < last or first <= number / 1000 < last):
+                message = f"{path} is a number, whose unit as a {shape.guesses} is unknown; "
+                raise RejectedError("undecodable", message + "take a number, or convert it in a BeforeValidator")
         return value
 
     def _changed(self, value: object) -> object:
@@ -99,3 +107,7 @@ class Inspection:
         is_string_field = self._framed and isinstance(value, str) and STRING_FIELD.fullmatch(value)
         if is_string_field or (isinstance(value, dict) and "$encrypted" in value):
             raise RejectedError("undecodable", f"{path} is encrypted; give the consumer the relay's key_file")
+
+
+def _is_quoted_number(shape: Shape, value: object) -> bool:
+    return isinstance(value, str) and bool(_DIGITS.fullmatch(value)) and "str" not in shape.kinds

@@ -10,7 +10,7 @@ from typing import cast
 from sqlalchemy import ColumnElement, Connection, Insert, TableClause, bindparam, column, func
 
 from ._database import stored_time
-from ._fields import check_aggregate_id, check_names, headers_value
+from ._fields import check_id, check_names, headers_value
 from ._outbox_table import OutboxTable, require_columns
 from ._payload import payload_value
 from ._schedule import due_value
@@ -39,7 +39,9 @@ class NewEvent:
     columns: Mapping[str, object] = field(default_factory=dict, repr=False)
 
     def __post_init__(self) -> None:
-        check_aggregate_id(self.aggregate_id)
+        check_id("aggregate_id", self.aggregate_id)
+        if self.event_id is not None:
+            check_id("event_id", self.event_id)
         if self.columns and (repeated := _ARGUMENTS.intersection(self.columns)):
             raise TypeError(f"columns has {min(repeated)}, which is an argument of its own; pass it only as that")
 

@@ -17,8 +17,10 @@ _ANY: TypeAdapter[Any] = TypeAdapter(Any)
 _ESCAPED_NUL = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000")
 
 
-def payload_value(payload: object, table: OutboxTable) -> bytes | str:
+def payload_value(payload: object, table: OutboxTable) -> bytes | str | None:
     """PostgreSQL misreads the backslashes of a string in a bytea column, and a JSON column refuses bytes."""
+    if payload is None:
+        return None
     kind = table.types.get("payload", "")
     is_binary = kind == "bytea" or "blob" in kind or "binary" in kind
     if isinstance(payload, bytes | bytearray | memoryview):
@@ -36,8 +38,6 @@ def _limited(body: bytes) -> bytes:
 
 
 def _as_json(payload: object) -> bytes:
-    if payload is None:
-        raise TypeError("the payload is None; pass a pydantic model or a dict, which may be empty")
     if isinstance(payload, str):
         raise TypeError(
             "a string payload is ambiguous; pass a pydantic model or a dict, or ready JSON as text.encode()"

@@ -42,11 +42,14 @@ class Reader:
         key_file: str | PathLike[str] | None = None,
         identify: Identify | None = None,
         decode: Decode | None = None,
+        payload_columns: bool | None = None,
     ) -> None:
+        if not isinstance(payload_columns, bool | None):
+            raise TypeError(f"payload_columns is a {type(payload_columns).__name__}; pass True or False")
         if inspect.iscoroutinefunction(identify) or inspect.iscoroutinefunction(decode):
             raise TypeError("identify and decode cannot be async; use a plain def")
         self._keys = None if key_file is None else Keys(key_file)
-        self._identify, self.decode = identify, decode
+        self._identify, self.decode, self._payload_columns = identify, decode, payload_columns
 
     def identify(self, record: Record) -> None:
         """Runs in a worker, because it can parse the value."""
@@ -91,8 +94,7 @@ class Reader:
                 "the value has a schema id but no JSON; it is probably Avro, so give the consumer a decode function"
             )
             raise RejectedError("undecodable", message)
-        kinds, reads = decoder.shape.kinds, decoder.shape.members.keys()
-        body = unwrap(body, reads, is_map=bool(kinds & {"dict", "any"}), takes_text=bool(kinds & {"str", "any"}))
+        body = unwrap(body, decoder.shape, self._payload_columns)
         if body.strip() == b"null":
             return decoder.tombstone()
         is_secret |= MARKER in body

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from typing import Any
+from typing import Any, cast
+
+from pydantic_core import CoreConfig, SchemaValidator
 
 Schema = Mapping[str, Any]
 Path = tuple[str | int, ...]
 
 # These are bits. An enum's would cost more than the walk that they prune.
-MEMBERS, NUMBERS, ENCRYPTED = 1, 2, 4
+MEMBERS, NUMBERS, ENCRYPTED, TIMES, UNSET = 1, 2, 4, 8, 16
 
 _NONE: Schema = {"type": "none"}
 _ANY: Schema = {"type": "any"}
+_IN_SECONDS = ("timedelta", "float")
 _OBJECTS = ("model-fields", "dataclass-args", "typed-dict")
 _TRANSPARENT = {"lax-or-strict": "lax_schema", "json-or-python": "json_schema", "call": "arguments_schema"}
 _INNER_SEPARATORS = re.compile(r"(?<=.)[_. -](?=.)")
@@ -38,6 +41,13 @@ class Default:
     spellings: frozenset[str]
 
 
+@dataclass(frozen=True)
+class Attribute:
+    name: str
+    member: str
+    validator: SchemaValidator | None  # It has one if it has init=False, for which pydantic ignores the member.
+
+
 @dataclass(eq=False)
 class Shape:
     kinds: set[str] = field(default_factory=set)
@@ -45,6 +55,8 @@ class Shape:
     items: Shape | None = None  # These are a list's items, or a dict's values.
     defaults: list[Default] = field(default_factory=list)
     computed: set[str] = field(default_factory=set)  # The type writes these members, and would refuse them.
+    attributes: dict[type, list[Attribute]] = field(default_factory=dict)
+    guesses: str = ""  # pydantic would guess the unit of a number, to make this kind of time.
     has_validator: bool = False  # The user's code sees the JSON first, and may rename its members.
     risks: int = 0  # pydantic alone could misread these, here or below.
 
@@ -57,8 +69,13 @@ class Shape:
 class _Place:
     schema: Schema
     config: Schema
-    owner: str = "payload"
+    cls: type = dict
     has_validator: bool = False
+    has_serializer: bool = False
+
+    @property
+    def owner(self) -> str:
+        return getattr(self.schema.get("cls"), "__name__", self.cls.__name__)
 
 
 def shape_of(schema: Schema) -> Shape:
@@ -69,6 +86,8 @@ def shape_of(schema: Schema) -> Shape:
     for shape in shapes:
         shape.risks = ENCRYPTED | (NUMBERS if "decimal" in shape.kinds else 0)
         shape.risks |= MEMBERS if shape.defaults or shape.computed or "json" in shape.kinds else 0
+        shape.risks |= TIMES if shape.guesses else 0
+        shape.risks |= UNSET if any(each.validator for found in shape.attributes.values() for each in found) else 0
     edges = [(shape, inner) for shape in shapes for inner in (shape.items, *shape.members.values()) if inner]
     while rising := [(shape, inner) for shape, inner in edges if inner.risks & ~shape.risks]:
         for shape, inner in rising:
@@ -78,13 +97,14 @@ def shape_of(schema: Schema) -> Shape:
 
 class _Builder:
     def __init__(self) -> None:
-        self.shapes: dict[frozenset[tuple[int, bool]], Shape] = {}
+        self.shapes: dict[frozenset[tuple[int, bool, bool]], Shape] = {}
         self._definitions: dict[str, Schema] = {}
         self._paths: dict[tuple[Path, int], Schema] = {}
 
     def shape(self, places: list[_Place]) -> Shape:
         leaves = [leaf for place in places for leaf in self._leaves(place, ())]
-        if known := self.shapes.get(key := frozenset((id(leaf.schema), leaf.has_validator) for leaf in leaves)):
+        key = frozenset((id(leaf.schema), leaf.has_validator, leaf.has_serializer) for leaf in leaves)
+        if known := self.shapes.get(key):
             return known
         shape = self.shapes[key] = Shape({leaf.schema["type"] for leaf in leaves})
         shape.has_validator = any(leaf.has_validator for leaf in leaves)
@@ -92,12 +112,34 @@ class _Builder:
         items = []
         for leaf in leaves:
             if leaf.schema["type"] in _OBJECTS:
-                _add_fields(shape, leaf, members, self._along)
+                self._add_fields(shape, leaf, members)
+            elif _guesses_unit(leaf) and not shape.kinds & {"int", "float", "decimal", "any"}:
+                shape.guesses = leaf.schema["type"]
             items += [replace(leaf, schema=item) for item in _item_schemas(leaf.schema)]
         shape.members = {name: self.shape(found) for name, found in members.items()}
         shape.computed -= members.keys()
         shape.items = self.shape(items) if items else None
         return shape
+
+    def _add_fields(self, shape: Shape, place: _Place, members: dict[str, list[_Place]]) -> None:
+        schema, config = place.schema, place.config
+        fields = schema["fields"] if isinstance(schema["fields"], dict) else {f["name"]: f for f in schema["fields"]}
+        for name, each in fields.items():
+            alias = each.get("validation_alias") if config.get("validate_by_alias", True) else None
+            paths = [] if not alias else [[alias]] if isinstance(alias, str) else alias
+            paths = [paths] if paths and not isinstance(paths[0], list) else paths
+            if not paths or config.get("populate_by_name") or config.get("validate_by_name"):
+                paths = [*paths, [name]]
+            for path in paths:
+                members[path[0]].append(replace(place, schema=self._along(tuple(path[1:]), each["schema"])))
+            whole = {"type": "definitions", "schema": each["schema"], "definitions": list(self._definitions.values())}
+            validator = None if each.get("init", True) else SchemaValidator(whole, cast(CoreConfig, config))
+            shape.attributes.setdefault(place.cls, []).append(Attribute(name, paths[0][0], validator))
+            if each["schema"]["type"] == "default" or not each.get("required", schema.get("total", True)):
+                reads, written = frozenset(path[0] for path in paths), each.get("serialization_alias", name)
+                shape.defaults.append(Default(f"{place.owner}.{name}", reads, written, frozenset(map(spelling, reads))))
+        if "forbid" in (schema.get("extra_behavior"), config.get("extra_fields_behavior")):
+            shape.computed |= {each.get("alias") or each["property_name"] for each in schema.get("computed_fields", ())}
 
     def _along(self, path: Path, end: Schema) -> Schema:
         """Returns a schema for the rest of an AliasPath. It is the same object each time, because ids name shapes."""
@@ -113,8 +155,10 @@ class _Builder:
         schema, kind = place.schema, place.schema["type"]
         self._definitions |= {each["ref"]: each for each in schema.get("definitions", ())}
         if kind in ("model", "dataclass", "typed-dict"):
-            owner = getattr(schema.get("cls"), "__name__", place.owner)
-            place = replace(place, config=schema.get("config", place.config), owner=owner)
+            config, cls = schema.get("config", place.config), schema.get("cls") or dict
+            place = replace(place, config=config, cls=cls, has_serializer=False)
+        if "function" in schema.get("serialization", {}).get("type", "") and kind != "lax-or-strict":
+            place = replace(place, has_serializer=True)
         if kind in ("function-before", "function-wrap", "function-plain") or schema.get("custom_init"):
             place = replace(place, has_validator=True)
         _check(place)
@@ -145,6 +189,15 @@ def _check(place: _Place) -> None:
         raise TypeError(f"{place.owner} writes bytes as {written}, but would not decode them; set val_json_bytes too")
 
 
+def _guesses_unit(place: _Place) -> bool:
+    kind, config = place.schema["type"], place.config
+    if kind not in ("datetime", "date", "time", "timedelta") or place.has_validator or place.has_serializer:
+        return False
+    if kind in ("datetime", "date") and config.get("val_temporal_unit", "infer") != "infer":
+        return False
+    return config.get("ser_json_temporal") != "seconds" and (kind, config.get("ser_json_timedelta")) != _IN_SECONDS
+
+
 def _item_schemas(schema: Schema) -> list[Schema]:
     if schema["type"] in _OBJECTS:
         return [schema["extras_schema"]] if "extras_schema" in schema else []
@@ -152,25 +205,3 @@ def _item_schemas(schema: Schema) -> list[Schema]:
         return [each["schema"] for each in named]
     found = schema.get("items_schema") or schema.get("values_schema") or []
     return found if isinstance(found, list) else [found]
-
-
-def _add_fields(
-    shape: Shape, place: _Place, members: dict[str, list[_Place]], along: Callable[[Path, Schema], Schema]
-) -> None:
-    schema, config = place.schema, place.config
-    fields = schema["fields"] if isinstance(schema["fields"], dict) else {f["name"]: f for f in schema["fields"]}
-    for name, each in fields.items():
-        if not each.get("init", True):
-            continue
-        alias = each.get("validation_alias") if config.get("validate_by_alias", True) else None
-        paths = [] if not alias else [[alias]] if isinstance(alias, str) else alias
-        paths = [paths] if paths and not isinstance(paths[0], list) else paths
-        if not paths or config.get("populate_by_name") or config.get("validate_by_name"):
-            paths = [*paths, [name]]
-        for path in paths:
-            members[path[0]].append(replace(place, schema=along(tuple(path[1:]), each["schema"])))
-        if each["schema"]["type"] == "default" or not each.get("required", schema.get("total", True)):
-            reads, written = frozenset(path[0] for path in paths), each.get("serialization_alias", name)
-            shape.defaults.append(Default(f"{place.owner}.{name}", reads, written, frozenset(map(spelling, reads))))
-    if "forbid" in (schema.get("extra_behavior"), config.get("extra_fields_behavior")):
-        shape.computed |= {each.get("alias") or each["property_name"] for each in schema.get("computed_fields", ())}

@@ -41,6 +41,7 @@ class _Class(NamedTuple):
     config: Mapping[str, Any] | None
     has_serializer: bool
     is_row: bool
+    has_plain_class: bool  # It or a base is no dataclass, and has a constructor that may set attributes.
 
 
 @lru_cache(maxsize=1024)
@@ -62,9 +63,9 @@ def _describe(cls: Any) -> _Class | None:  # noqa: ANN401 - It is any class.
         or (field and any(isinstance(m, PlainSerializer | WrapSerializer) for m in field.metadata))
     )
     has_serializer = bool(decorators and decorators.model_serializers)
-    return _Class(
-        frozenset(fields) - excluded, excluded, serialized, config, has_serializer, hasattr(cls, "__mapper__")
-    )
+    is_row, bases = hasattr(cls, "__mapper__"), map(vars, cls.__mro__[:-1] if dataclasses.is_dataclass(cls) else ())
+    has_plain_class = any("__init__" in base and "__dataclass_fields__" not in base for base in bases)
+    return _Class(frozenset(fields) - excluded, excluded, serialized, config, has_serializer, is_row, has_plain_class)
 
 
 def findings(value: object, dump: object, config: Mapping[str, Any] | None) -> Iterator[Finding]:
@@ -90,7 +91,7 @@ def _in_object(value: object, dump: dict[Any, Any], config: Mapping[str, Any] | 
         value = cls = config = None
     elif cls:
         config = config if cls.config is None else cls.config
-        if len(dump) < len(cls.written) or not dump or cls.is_row:
+        if len(dump) < len(cls.written) or not dump or cls.is_row or cls.has_plain_class:
             yield from _missing(value, dump, cls)
     for name, dumped in dump.items():
         if type(dumped) in _SAFE or (type(dumped) is float and math.isfinite(dumped)):
@@ -119,8 +120,10 @@ def _missing(value: object, dump: dict[Any, Any], cls: _Class) -> Iterator[Findi
             yield Finding("", _empty(name), None)
     elif not dump and cls.written:
         yield Finding("", _empty(name), None)
-    elif not dump and any(not each.startswith("_") for each in held.keys() - cls.excluded):
-        yield Finding("", Lost(f"is a {name}, whose attributes are no fields, and would be written as {{}}"), None)
+    elif not dump or cls.has_plain_class:
+        for each in sorted(held.keys() - cls.excluded - cls.written):
+            if not each.startswith("_") and not hasattr(getattr(type(value), each, None), "__get__"):
+                yield Finding(f".{each}", Lost(f"is no field of {name}, and would be left out; use @dataclass"), None)
 
 
 def _empty(name: str) -> Lost:

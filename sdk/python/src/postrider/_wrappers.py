@@ -4,12 +4,13 @@ import base64
 import binascii
 import json
 import re
-from collections.abc import Callable, Set
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Literal
 
 from ._errors import RejectedError
+from ._shape import Shape
 
 _MAX_LAYERS = 6  # The relay adds at most three.
 _FRAME_BYTES = 5
@@ -111,30 +112,42 @@ def wrapped_identity(value: bytes, type_names: tuple[str, ...]) -> tuple[str, st
     return "", event_type
 
 
-def unwrap(value: bytes, reads: Set[str], *, is_map: bool, takes_text: bool) -> bytes:
-    """Returns the payload, or the wrapper if the handler's type describes that. It reads the members of these names."""
+def unwrap(value: bytes, shape: Shape, columns: bool | None) -> bytes:
+    """Returns the payload, or the wrapper if the handler's type describes that."""
     for _ in range(_MAX_LAYERS):
-        value = value if takes_text else _plain(value)
+        value = value if shape.kinds & {"str", "any"} else _plain(value)
         kind, outer = _open(value)
-        if not kind or is_map or not _is_inside(kind, outer, reads):
+        if not kind or shape.kinds & {"dict", "any"} or not _is_inside(kind, outer, shape, columns):
             break
-        value = outer["payload"]
+        # The relay adds columns once, and around its envelope.
+        value, columns = outer["payload"], columns if kind == "schema" else False
     return value
 
 
-def _is_inside(kind: Kind, outer: dict[str, bytes], reads: Set[str]) -> bool:
+def _is_inside(kind: Kind, outer: dict[str, bytes], shape: Shape, columns: bool | None) -> bool:
+    reads = shape.members.keys()
     if kind != "fields" and "payload" not in reads:
         return True
     inner = _plain(outer["payload"])
+    if kind == "fields" and not columns:
+        if columns is False or "payload" in reads or shape.has_no_fields or not _may_be_event(inner):
+            return False
+        message = (
+            "the value has members beside payload, which may be the relay's columns or the event's own fields; "
+            "set payload_columns to True if the relay has record.value.fields, and otherwise to False"
+        )
+        raise RejectedError("undecodable", message)
     beside, inside = reads & outer.keys(), reads & members(inner).keys()
-    if not beside:
-        return is_document(inner) or inner == b"null"
-    if inside <= beside or (kind == "fields" and "payload" in reads):
-        return False
     if beside <= inside:
-        return True
+        return _may_be_event(inner)
+    if not inside or ("payload" in beside and inside <= beside):
+        return False
     message = "the handler's type has fields both beside and inside the member payload; describe only one of the two"
     raise RejectedError("undecodable", message)
+
+
+def _may_be_event(value: bytes) -> bool:
+    return is_document(value) or value == b"null"
 
 
 def _open(value: bytes) -> tuple[Kind | None, dict[str, bytes]]:

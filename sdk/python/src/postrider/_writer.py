@@ -47,6 +47,7 @@ def write_event(
 
     Args:
         payload: A pydantic model, a dataclass, a dict or a list is written as JSON, and bytes as they are.
+            None is a tombstone.
         aggregate_id: The record's key, unless you pass message_key.
         event_id: Defaults to a random UUID. In a handler's transaction, it is derived from the handled event.
         topic: Replaces the relay's choice.

@@ -18,6 +18,7 @@ from ._errors import RejectedError
 from ._handlers import Handlers
 from ._inbox import APPLIED, Inbox
 from ._names import for_text, quoted
+from ._reader import Reader
 from ._record import Record
 from ._routing import locate_for_test
 from ._scoped import current_flask, is_scoped_by_context
@@ -176,7 +177,8 @@ class _Delivery:
         return [row for row in rows if self.handlers._handles(row.event_type)]
 
     def _apply(self, row: Any) -> bool:  # noqa: ANN401 - It is a row of _EVENTS.
-        connection, inbox = self.connection, Inbox(self.sessions, self.handlers, self.group)
+        reader = Reader(payload_columns=False)  # No relay has added any.
+        connection, inbox = self.connection, Inbox(self.sessions, self.handlers, self.group, reader=reader)
         settings = connection.execute(_SETTINGS).one() if connection.dialect.name == "postgresql" else None
         try:
             with connection.begin_nested() as savepoint:
