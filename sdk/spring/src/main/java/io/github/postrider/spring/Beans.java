@@ -3,26 +3,28 @@ package io.github.postrider.spring;
 import com.fasterxml.jackson.annotation.JsonAnySetter;
 import com.fasterxml.jackson.annotation.JsonAutoDetect;
 import com.fasterxml.jackson.annotation.JsonBackReference;
-import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonIgnoreType;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonIncludeProperties;
 import com.fasterxml.jackson.annotation.JsonProperty;
+import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonUnwrapped;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.AnnotatedElement;
 import java.lang.reflect.Field;
+import java.lang.reflect.Member;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReadWriteLock;
-import java.util.function.Function;
+import java.util.function.Predicate;
 import java.util.stream.Stream;
 import org.springframework.beans.BeanUtils;
 import org.springframework.core.KotlinDetector;
@@ -33,25 +35,28 @@ import org.springframework.util.ReflectionUtils;
 final class Beans {
     private static final List<String> FOREIGN_TREES = List.of("com.fasterxml.jackson.databind.node.",
             "tools.jackson.databind.node.", "org.json.JSON", "com.google.gson.Json");
-    private static final List<Class<? extends Annotation>> CHANGE_READING =
-            List.of(JsonFormat.class, JsonIgnoreProperties.class, JsonIncludeProperties.class, JsonTypeInfo.class);
 
     private Beans() {}
 
-    /** Returns why a class would lose data if it were written as a bean, or null. */
-    static String loss(Class<?> type, boolean hasProperties) {
+    /** Returns why a class would lose data if only these getters and fields were written, or null. */
+    static String loss(Class<?> type, Collection<Member> written, boolean isCustomized) {
         if (FOREIGN_TREES.stream().anyMatch(type.getName()::startsWith)) {
             return "is a tree of another JSON library than the service's mapper; convert it to a Map, or pass bytes";
         }
         // A lazy entity's proxy has its data beside such an object.
         boolean isMachinery = isLock(type) || type.getName().startsWith("org.hibernate.proxy.");
-        if (hasProperties || isMachinery || find(type, JsonAutoDetect.class) != null
+        if (isCustomized || isMachinery || find(type, JsonAutoDetect.class) != null
                 || find(type, JsonIncludeProperties.class) != null) {
             return null;
         }
-        return dataFields(type).stream().filter(field -> annotations(field).noneMatch(it ->
-                        it instanceof JsonProperty property && property.access() == JsonProperty.Access.WRITE_ONLY))
-                .findFirst().map(field -> "would be written as {}, without its field " + field.getName()
+        List<Field> fields = dataFields(type);
+        Predicate<Class<?>> isWritten = owner -> written.stream().anyMatch(it -> it.getDeclaringClass() == owner
+                || owner.getName().startsWith("java.")
+                || fields.stream().anyMatch(field -> field.getDeclaringClass() == owner && names(it.getName(), field)));
+        return fields.stream().filter(field -> !isWritten.test(field.getDeclaringClass()) && annotations(field)
+                        .noneMatch(it -> it instanceof JsonProperty p && p.access() == JsonProperty.Access.WRITE_ONLY))
+                .findFirst().map(field -> "would be written " + (written.isEmpty() ? "as {}, " : "")
+                        + "without its field " + field.getName()
                         + "; use a record or add getters, or mark the field @JsonIgnore").orElse(null);
     }
 
@@ -61,16 +66,27 @@ final class Beans {
                 && info.include() != JsonTypeInfo.As.EXTERNAL_PROPERTY;
     }
 
-    static boolean changesReading(Function<Class<? extends Annotation>, Annotation> property) {
-        return CHANGE_READING.stream().anyMatch(annotation -> property.apply(annotation) != null);
+    /** Subtypes that a module registers, or that name their class, are known only from an event. */
+    static Stream<Class<?>> concreteClasses(Class<?> type) {
+        var listed = type.getDeclaredAnnotation(JsonSubTypes.class);
+        Stream<Class<?>> subtypes = listed != null ? Stream.of(listed.value()).map(JsonSubTypes.Type::value)
+                : type.isSealed() ? Stream.of(type.getPermittedSubclasses()) : Stream.of();
+        return Stream.concat(Modifier.isAbstract(type.getModifiers()) ? Stream.of() : Stream.of(type),
+                subtypes.filter(it -> it != type && type.isAssignableFrom(it)).flatMap(Beans::concreteClasses));
     }
 
     static boolean has(Class<?> type, String field) {
         return !type.getName().startsWith("java.") && ReflectionUtils.findField(type, field) != null;
     }
 
-    static boolean hasNoFields(Class<?> type) {
-        return dataFields(type).isEmpty();
+    /** Reports whether a member's, getter's or setter's name is that of a field, apart from the usual prefixes. */
+    static boolean names(String name, Field field) {
+        return stem(name).equalsIgnoreCase(stem(field.getName()));
+    }
+
+    private static String stem(String name) {
+        return name.replaceFirst("^(get|set|with)(?=[^a-z])", "").replaceFirst("^([iI]s|m)(?=[A-Z])", "")
+                .replaceAll("_|-.*", ""); // Kotlin adds a hash to a getter of a value class.
     }
 
     /** Kotlin's own module enforces what is not nullable. */
@@ -94,7 +110,7 @@ final class Beans {
         return annotation instanceof JsonInclude include && include.value().name().startsWith("NON_");
     }
 
-    private static boolean hasDefault(Class<?> type, Field field) {
+    static boolean hasDefault(Class<?> type, Field field) {
         try {
             ReflectionUtils.makeAccessible(field);
             Object value = field.get(BeanUtils.instantiateClass(type.getDeclaredConstructor()));
@@ -104,10 +120,11 @@ final class Beans {
         }
     }
 
-    private static List<Field> dataFields(Class<?> type) {
+    static List<Field> dataFields(Class<?> type) {
         var fields = new ArrayList<Field>();
         var ignored = find(type, JsonIgnoreProperties.class);
         ReflectionUtils.doWithFields(type, fields::add, field -> !field.isSynthetic()
+                && !field.getName().contains("$") // It is a proxy's, or the delegate of a Kotlin property.
                 && (field.getModifiers() & (Modifier.STATIC | Modifier.TRANSIENT)) == 0
                 && !isLock(field.getType()) && !(field.getType() == Object.class && field.getName().matches(
                         "(?i).*(lock|mutex|monitor)"))
@@ -122,7 +139,7 @@ final class Beans {
         return Lock.class.isAssignableFrom(type) || ReadWriteLock.class.isAssignableFrom(type);
     }
 
-    private static Stream<Annotation> annotations(Field field) {
+    static Stream<Annotation> annotations(Field field) {
         return Stream.<AnnotatedElement>concat(Stream.of(field), accessors(field))
                 .flatMap(element -> Stream.of(element.getAnnotations()));
     }
@@ -136,7 +153,7 @@ final class Beans {
         return Stream.of(ReflectionUtils.getAllDeclaredMethods(type));
     }
 
-    private static <A extends Annotation> A find(Class<?> type, Class<A> annotation) {
+    static <A extends Annotation> A find(Class<?> type, Class<A> annotation) {
         return AnnotationUtils.findAnnotation(type, annotation);
     }
 }

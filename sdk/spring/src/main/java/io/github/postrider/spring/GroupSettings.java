@@ -14,7 +14,7 @@ import org.springframework.util.Assert;
  */
 record GroupSettings(String prefix, String group, Set<String> topics, boolean createTopics, Set<String> ignoredTypes,
         OnFailure onFailure, Duration retryFor, Duration unknownTypeFor, boolean continueOnLoss, Start start,
-        Integer concurrency, int batch, String keyFile, InboxSchema schema) {
+        Integer concurrency, int batch, String keyFile, Boolean payloadColumns, InboxSchema schema) {
     static final String TOP_LEVEL = "postrider.";
     private static final int MAX_BATCH = 1000;
 

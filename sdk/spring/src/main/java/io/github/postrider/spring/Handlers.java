@@ -16,12 +16,15 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
 import java.util.regex.Pattern;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.aop.support.AopUtils;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.core.ResolvableType;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.util.Assert;
+import org.springframework.util.ClassUtils;
 
 /** Decodes an event and calls one group's handler of its type. */
 final class Handlers {
@@ -74,8 +77,21 @@ final class Handlers {
         if (!byType.isEmpty()) {
             json.require();
             useKeys(null);
+            requireReadable();
             if (Libraries.VALIDATION) {
                 validation = BeanValidation.of(beans);
+            }
+        }
+    }
+
+    /** With a decoder of its own, the service may never give a type to Jackson. */
+    private void requireReadable() {
+        EventDecoder decoder = beans.getBeanProvider(EventDecoder.class).getIfAvailable();
+        if (decoder == null || ClassUtils.getMethod(AopUtils.getTargetClass(decoder), "decode", ConsumerRecord.class,
+                Type.class).isDefault()) {
+            for (Handler handler : byType.values()) {
+                String fault = Inspection.fault(json, handler.payloadType());
+                Assert.state(fault == null, "the handler of " + handler.type() + " cannot read its events: " + fault);
             }
         }
     }
@@ -83,7 +99,7 @@ final class Handlers {
     /** Only a consumer reads the key file, so a test or a replica that only writes need not have it. */
     void useKeys(String file) {
         reader = new Reader(json, beans.getBeanProvider(EventDecoder.class).getIfAvailable(),
-                file == null || file.isEmpty() ? null : new Keys(file, json));
+                file == null || file.isEmpty() ? null : new Keys(file, json), settings.payloadColumns());
     }
 
     void add(Handler handler) {
@@ -156,8 +172,7 @@ final class Handlers {
     }
 
     private Object withoutFields(Type type) throws IOException {
-        Layout layout = json.layout(type, null);
-        if (layout.kind() != Layout.Kind.BEAN || !layout.properties().isEmpty() || !Beans.hasNoFields(layout.type())) {
+        if (!json.layout(type, null).hasNoFields()) {
             throw Failure.undecodable("the event is a tombstone, whose payload is null; to receive those, "
                     + "take an Optional or a @Nullable parameter");
         }

@@ -1,37 +1,87 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.spring.Layout.Kind;
+import io.github.postrider.spring.Layout.Primitive;
 import io.github.postrider.spring.Layout.Property;
 import java.lang.reflect.Type;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Collection;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
-/**
- * Walks a parsed payload beside its handler's type, and fails where Jackson would silently leave fields empty.
- *
- * @param framed whether the record has a schema id, so that a string can be an encrypted field too
- */
-record Inspection(Json json, boolean framed) {
+/** Walks a parsed payload beside its handler's type, and fails where Jackson would leave out or make up a value. */
+final class Inspection {
     // A leading separator, as in _id, makes another name.
     private static final Pattern INNER_SEPARATORS = Pattern.compile("(?<=.)[_. -](?=.)");
+    private static final int MAX_TYPES = 10_000; // A generic class can nest without end.
 
-    void visit(Type type, Object value, String path) {
+    private final Json json;
+    private final boolean framed;
+    private boolean allowsAbsent;
+
+    /** If the record is framed, it has a schema id, so that a string can be an encrypted field too. */
+    Inspection(Json json, boolean framed) {
+        this.json = json;
+        this.framed = framed;
+    }
+
+    /** Returns why a type or one of its parts cannot read what it writes, or null. */
+    static String fault(Json json, Type type) {
+        var seen = new HashSet<Type>(List.of(type));
+        for (var left = new ArrayDeque<Layout>(List.of(json.layout(type, null))); !left.isEmpty(); ) {
+            Layout layout = left.remove();
+            if (layout.fault() != null) {
+                return layout.fault();
+            }
+            Stream.concat(Stream.of(layout.items()), layout.properties().values().stream().map(Property::type))
+                    .filter(it -> it != null && seen.size() < MAX_TYPES && seen.add(it))
+                    .forEach(it -> left.add(json.layout(it, null)));
+            if (layout.kind() == Kind.SUBTYPES) {
+                Beans.concreteClasses(layout.type()).forEach(it -> left.add(json.layout(it, Layout.ITSELF)));
+            }
+        }
+        return null;
+    }
+
+    /** Reports whether a primitive has rightly had no value. Elsewhere the mapper's own check stays on. */
+    boolean allowsAbsent() {
+        return allowsAbsent;
+    }
+
+    void visit(Type type, Object value, String path, boolean isTop) {
         Layout layout = json.layout(type, null);
         if (layout.kind() != Kind.ANY) {
             requirePlain(value, path);
         }
         if (layout.kind() == Kind.LIST && value instanceof List<?> items) {
-            items.stream().filter(this::matters).forEach(item -> visit(layout.items(), item, path));
+            visitItems(layout.items(), items, path, isTop);
         } else if (layout.kind() == Kind.MAP && value instanceof Map<?, ?> map) {
-            map.values().stream().filter(this::matters).forEach(item -> visit(layout.items(), item, path));
+            visitItems(layout.items(), map.values(), path, isTop);
         } else if (value instanceof Map<?, ?> object) {
             String named = layout.typeProperty();
             Layout bean = named != null && object.get(named) instanceof String id ? json.layout(type, id) : layout;
-            if (bean.kind() == Kind.BEAN) {
-                visitBean(bean, object, named, path);
+            if (bean.fault() != null) {
+                throw Failure.undecodable(bean.fault());
+            } else if (bean.kind() == Kind.BEAN) {
+                visitBean(bean, object, named, path, isTop);
+            }
+        } else if (layout.kind() == Kind.VALUE && Scalars.isDoubtful(layout.type(), value)) {
+            Scalars.check(json, layout.type(), value, path);
+        }
+    }
+
+    private void visitItems(Type type, Collection<?> items, String path, boolean isTop) {
+        Class<?> raw = json.layout(type, null).type();
+        for (Object item : items) {
+            if (item == null && raw.isPrimitive() && raw != boolean.class) {
+                throw Failure.undecodable(path + " has a null, which would become 0; take a List");
+            } else if (matters(item) || Scalars.isDoubtful(raw, item)) {
+                visit(type, item, path, isTop);
             }
         }
     }
@@ -40,32 +90,46 @@ record Inspection(Json json, boolean framed) {
         return value instanceof Map || value instanceof List || (framed && value instanceof String);
     }
 
-    private void visitBean(Layout bean, Map<?, ?> object, String typeProperty, String path) {
+    private void visitBean(Layout bean, Map<?, ?> object, String typeProperty, String path, boolean isTop) {
         var unread = new ArrayList<String>();
-        int filled = 0;
+        var empty = new ArrayList<>(bean.primitives());
         for (var member : object.entrySet()) {
             Property property = bean.properties().get((String) member.getKey());
+            Object value = member.getValue();
             if (property == null) {
                 unread.add((String) member.getKey());
                 continue;
+            } else if (property.raw().isPrimitive()) {
+                empty.removeIf(it -> it.property() == property && (value != null || allows(it, false, path)));
             }
-            filled++;
-            if (matters(member.getValue())) {
+            if (matters(value) || Scalars.isDoubtful(property.raw(), value)) {
                 String inner = path + "." + property.name();
-                requirePlain(member.getValue(), inner);
-                if (property.type() != null) {
-                    visit(property.type(), member.getValue(), inner);
+                requirePlain(value, inner);
+                if (property.type() != null && !(property.hasPattern() && value instanceof String)) {
+                    visit(property.type(), value, inner, false);
                 }
             }
         }
+        boolean readsNone = unread.size() == object.size();
         unread.remove(typeProperty);
         if (!unread.isEmpty()) {
             requireSameSpelling(bean, object, unread, path);
-            if (filled == 0 && Beans.requiresAField(bean.type())) {
+            if (readsNone && (isTop || bean.properties().isEmpty()) && Beans.requiresAField(bean.type())) {
                 throw Failure.undecodable(path + " has none of the fields of " + bean.type().getSimpleName()
                         + "; correct their names, or mark them @Nullable if all may be absent");
             }
         }
+        empty.forEach(it -> allows(it, true, path));
+    }
+
+    /** A null replaces an initial value with 0. */
+    private boolean allows(Primitive primitive, boolean isAbsent, String path) {
+        if (!primitive.isOptional() && !(isAbsent && primitive.hasDefault())) {
+            throw Failure.undecodable(path + "." + primitive.property().name() + " is absent or null, and would "
+                    + "become 0; correct its name, or give it a type such as Long if it is optional");
+        }
+        allowsAbsent = true;
+        return true;
     }
 
     private static void requireSameSpelling(Layout bean, Map<?, ?> object, List<String> unread, String path) {

@@ -1,5 +1,6 @@
 package io.github.postrider.spring;
 
+import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonToken;
 import com.fasterxml.jackson.databind.BeanDescription;
@@ -23,16 +24,19 @@ import com.fasterxml.jackson.databind.ser.BeanSerializerModifier;
 import com.fasterxml.jackson.databind.ser.std.BeanSerializerBase;
 import com.fasterxml.jackson.databind.ser.std.ToEmptyObjectSerializer;
 import java.io.IOException;
+import java.lang.reflect.Member;
 import java.lang.reflect.Type;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import org.springframework.beans.factory.ListableBeanFactory;
 
-/** The mapper of Boot 3. The writer is a copy of it that refuses to lose data. */
-record Jackson2(ObjectMapper mapper, ObjectMapper writer) implements Json.Mapper {
+/** The mapper of Boot 3. Its copy refuses to lose data. */
+record Jackson2(ObjectMapper mapper, ObjectMapper copy, Checks checks) implements Json.Mapper {
     private static final ObjectMapper PLAIN = new ObjectMapper();
 
     static Optional<Json.Mapper> find(ListableBeanFactory beans) {
@@ -42,21 +46,30 @@ record Jackson2(ObjectMapper mapper, ObjectMapper writer) implements Json.Mapper
     }
 
     static Jackson2 of(ObjectMapper mapper) {
+        var checks = new Checks();
         // The method copy refuses a subclass that does not override it.
         return new Jackson2(mapper, new Copy(mapper).disable(SerializationFeature.FAIL_ON_EMPTY_BEANS)
-                .registerModule(new SimpleModule("postrider").setSerializerModifier(new Checks())));
+                .registerModule(new SimpleModule("postrider").setSerializerModifier(checks)), checks);
+    }
+
+    @Override
+    public String foreignAnnotation(Class<?> type) {
+        return mapper.findMixInClassFor(type) != null ? null : OtherJackson.annotation(type, 2, true);
     }
 
     @Override
     public byte[] write(Object value) throws IOException {
-        return writer.writeValueAsBytes(value);
+        return copy.writeValueAsBytes(value);
     }
 
     @Override
-    public Object read(byte[] json, Type type) throws IOException {
-        return mapper.readerFor(mapper.constructType(type))
+    public Object read(byte[] json, Type type, boolean allowsAbsent) throws IOException {
+        var reader = mapper.readerFor(mapper.constructType(type))
                 .with(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
-                .without(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
+                .withoutFeatures(DeserializationFeature.ACCEPT_FLOAT_AS_INT,
+                        DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES,
+                        DeserializationFeature.FAIL_ON_IGNORED_PROPERTIES);
+        return (allowsAbsent ? reader.without(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES) : reader)
                 .readValue(json);
     }
 
@@ -106,23 +119,30 @@ record Jackson2(ObjectMapper mapper, ObjectMapper writer) implements Json.Mapper
         } else if (subtypes != null && typeId == null) {
             return Layout.subtypes(type.getRawClass(), subtypes.getPropertyName());
         }
-        return layout(context, subtypes == null ? type : subtypes.getTypeIdResolver().typeFromId(context, typeId));
+        return layout(context, subtypes == null || typeId.equals(Layout.ITSELF) ? type
+                : subtypes.getTypeIdResolver().typeFromId(context, typeId));
     }
 
-    private static Layout layout(DeserializationContext context, JavaType type) throws IOException {
+    private Layout layout(DeserializationContext context, JavaType type) throws IOException {
         var reader = context.findContextualValueDeserializer(type, null);
         if (type.isContainerType() && reader.getClass().getName().startsWith("com.fasterxml.")) {
             return Layout.container(type.getRawClass(), type.isMapLikeType(), type.getContentType());
         }
+        Class<?> raw = type.getRawClass();
         if (!(reader instanceof BeanDeserializerBase bean) || bean.getValueInstantiator().canCreateUsingDelegate()) {
-            return Layout.of(Layout.Kind.OTHER, type.getRawClass());
+            return Layout.readBy(reader.getClass(), raw);
         }
         var properties = new ArrayList<Layout.Property>();
-        bean.properties().forEachRemaining(it -> properties.add(new Layout.Property(it.getName(),
+        bean.properties().forEachRemaining(it -> properties.add(Layout.Property.of(it.getName(),
                 it.findAliases(context.getConfig()).stream().map(PropertyName::getSimpleName).toList(),
-                it.getAnnotation(JsonDeserialize.class) != null || Beans.changesReading(it::getAnnotation)
-                        ? null : it.getType())));
-        return Layout.bean(type.getRawClass(), properties, bean.isCaseInsensitive());
+                it.getAnnotation(JsonDeserialize.class) != null ? null : it.getType(), it.getType().getRawClass(),
+                it.getMember() == null ? null : it.getMember().getMember(), it::getAnnotation)));
+        copy.writerFor(type); // Checks then sees its serializer.
+        var maker = bean.getValueInstantiator();
+        var included = mapper.getSerializationConfig().getDefaultPropertyInclusion(raw).getValueInclusion();
+        return Layout.bean(new Bean(raw, maker.getValueClass(),
+                maker.canCreateUsingDefault() || maker.canCreateFromObjectWith(), checks.written.get(raw),
+                included == JsonInclude.Include.NON_DEFAULT), properties, bean.isCaseInsensitive());
     }
 
     private static final class Copy extends ObjectMapper {
@@ -133,19 +153,29 @@ record Jackson2(ObjectMapper mapper, ObjectMapper writer) implements Json.Mapper
         }
     }
 
-    private static final class Checks extends BeanSerializerModifier {
+    static final class Checks extends BeanSerializerModifier {
         private static final long serialVersionUID = 1;
+        private final transient Map<Class<?>, Map<String, Member>> written = new ConcurrentHashMap<>();
 
         @Override
         public JsonSerializer<?> modifySerializer(
                 SerializationConfig config, BeanDescription bean, JsonSerializer<?> usual) {
-            boolean isBean = usual instanceof BeanSerializerBase || usual instanceof ToEmptyObjectSerializer;
-            String loss = !isBean ? null : Beans.loss(bean.getBeanClass(), usual.properties().hasNext()
-                    || bean.findAnyGetter() != null || config.findMixInClassFor(bean.getBeanClass()) != null);
+            Class<?> type = bean.getBeanClass();
+            boolean hasMixIn = config.findMixInClassFor(type) != null;
+            String loss = hasMixIn ? null : OtherJackson.annotation(type, 2, false);
+            if (usual instanceof BeanSerializerBase || usual instanceof ToEmptyObjectSerializer) {
+                var members = new LinkedHashMap<String, Member>();
+                usual.properties().forEachRemaining(it ->
+                        members.put(it.getName(), it.getMember() == null ? null : it.getMember().getMember()));
+                members.values().removeIf(Objects::isNull);
+                written.put(type, members);
+                loss = loss != null ? loss
+                        : Beans.loss(type, members.values(), hasMixIn || bean.findAnyGetter() != null);
+            }
             if (loss != null) {
                 return new Refusal(loss);
             }
-            return usual instanceof BeanSerializerBase plain && Beans.hasTypeId(bean.getBeanClass())
+            return usual instanceof BeanSerializerBase plain && Beans.hasTypeId(type)
                     ? new Jackson2Subtype(plain) : usual;
         }
     }

@@ -1,12 +1,17 @@
 package io.github.postrider.spring;
 
+import com.fasterxml.jackson.annotation.JsonInclude;
 import java.io.IOException;
+import java.lang.reflect.Member;
 import java.lang.reflect.Type;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import org.springframework.beans.factory.ListableBeanFactory;
 import tools.jackson.core.JacksonException;
@@ -19,6 +24,7 @@ import tools.jackson.databind.DeserializationContext;
 import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.JavaType;
 import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.MapperFeature;
 import tools.jackson.databind.ObjectMapper;
 import tools.jackson.databind.PropertyName;
 import tools.jackson.databind.SerializationConfig;
@@ -33,8 +39,8 @@ import tools.jackson.databind.ser.ValueSerializerModifier;
 import tools.jackson.databind.ser.bean.BeanSerializerBase;
 import tools.jackson.databind.ser.std.ToEmptyObjectSerializer;
 
-/** The mapper of Boot 4. Its copy refuses to lose data, and describes types. */
-record Jackson3(ObjectMapper mapper, ObjectMapper copy) implements Json.Mapper {
+/** The mapper of Boot 4. Its copy refuses to lose data, sets final fields as Jackson 2 does, and describes types. */
+record Jackson3(ObjectMapper mapper, ObjectMapper copy, Checks checks) implements Json.Mapper {
     private static final ObjectMapper PLAIN = new ObjectMapper();
 
     static Optional<Json.Mapper> find(ListableBeanFactory beans) {
@@ -43,9 +49,17 @@ record Jackson3(ObjectMapper mapper, ObjectMapper copy) implements Json.Mapper {
     }
 
     static Jackson3 of(ObjectMapper mapper) {
-        var module = new SimpleModule("postrider").setSerializerModifier(new Checks())
+        var checks = new Checks();
+        var module = new SimpleModule("postrider").setSerializerModifier(checks)
                 .addDeserializer(Layout.class, new Describer());
-        return new Jackson3(mapper, mapper.rebuild().addModule(module).build());
+        var copy = mapper.rebuild().enable(MapperFeature.ALLOW_FINAL_FIELDS_AS_MUTATORS).addModule(module).build();
+        return new Jackson3(mapper, copy, checks);
+    }
+
+    @Override
+    public String foreignAnnotation(Class<?> type) {
+        return mapper.deserializationConfig().findMixInClassFor(type) != null ? null
+                : OtherJackson.annotation(type, 3, true);
     }
 
     @Override
@@ -54,11 +68,14 @@ record Jackson3(ObjectMapper mapper, ObjectMapper copy) implements Json.Mapper {
     }
 
     @Override
-    public Object read(byte[] json, Type type) throws IOException {
-        return checked(() -> mapper.readerFor(mapper.constructType(type))
+    public Object read(byte[] json, Type type, boolean allowsAbsent) throws IOException {
+        var reader = checked(() -> copy.readerFor(mapper.constructType(type)))
                 .with(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
-                .without(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
-                .readValue(json));
+                .withoutFeatures(DeserializationFeature.ACCEPT_FLOAT_AS_INT,
+                        DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES,
+                        DeserializationFeature.FAIL_ON_IGNORED_PROPERTIES);
+        var chosen = allowsAbsent ? reader.without(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES) : reader;
+        return checked(() -> chosen.readValue(json));
     }
 
     @Override
@@ -98,10 +115,45 @@ record Jackson3(ObjectMapper mapper, ObjectMapper copy) implements Json.Mapper {
     /** Only a deserializer is given a context, so the answer is read from a dummy document. */
     @Override
     public Layout layout(Type declared, String typeId) throws IOException {
-        boolean wrapsRoot = copy.deserializationConfig().useRootWrapping();
-        var question = new Question(copy.constructType(declared), typeId, wrapsRoot);
+        Function<DeserializationContext, Layout> question = it -> layout(it, copy.constructType(declared), typeId);
         return checked(() ->
-                copy.readerFor(Layout.class).withoutRootName().withAttribute(Question.class, question).readValue("0"));
+                copy.readerFor(Layout.class).withoutRootName().withAttribute(Layout.class, question).readValue("0"));
+    }
+
+    private Layout layout(DeserializationContext context, JavaType declared, String typeId) {
+        JavaType type = declared.isReferenceType() ? declared.getReferencedType() : declared;
+        var subtypes = context.findTypeDeserializer(type);
+        if (type.isJavaLangObject() || type.isTypeOrSubTypeOf(JsonNode.class)) {
+            return Layout.of(Layout.Kind.ANY, type.getRawClass());
+        } else if (copy.deserializationConfig().useRootWrapping()) {
+            return Layout.of(Layout.Kind.OTHER, type.getRawClass());
+        } else if (subtypes != null && typeId == null) {
+            return Layout.subtypes(type.getRawClass(), subtypes.getPropertyName());
+        }
+        return layout(context, subtypes == null || typeId.equals(Layout.ITSELF) ? type
+                : subtypes.getTypeIdResolver().typeFromId(context, typeId));
+    }
+
+    private Layout layout(DeserializationContext context, JavaType type) {
+        var reader = context.findContextualValueDeserializer(type, null);
+        if (type.isContainerType() && reader.getClass().getName().startsWith("tools.jackson.")) {
+            return Layout.container(type.getRawClass(), type.isMapLikeType(), type.getContentType());
+        }
+        Class<?> raw = type.getRawClass();
+        if (!(reader instanceof BeanDeserializerBase bean) || bean.getValueInstantiator().canCreateUsingDelegate()) {
+            return Layout.readBy(reader.getClass(), raw);
+        }
+        var properties = new ArrayList<Layout.Property>();
+        bean.properties().forEachRemaining(it -> properties.add(Layout.Property.of(it.getName(),
+                it.findAliases(context.getConfig()).stream().map(PropertyName::getSimpleName).toList(),
+                it.getAnnotation(JsonDeserialize.class) != null ? null : it.getType(), it.getType().getRawClass(),
+                it.getMember() == null ? null : it.getMember().getMember(), it::getAnnotation)));
+        copy.writerFor(type); // Checks then sees its serializer.
+        var maker = bean.getValueInstantiator();
+        var included = mapper.serializationConfig().getDefaultPropertyInclusion(raw).getValueInclusion();
+        return Layout.bean(new Bean(raw, maker.getValueClass(),
+                maker.canCreateUsingDefault() || maker.canCreateFromObjectWith(), checks.written.get(raw),
+                included == JsonInclude.Include.NON_DEFAULT), properties, bean.isCaseInsensitive());
     }
 
     private static <T> T checked(Supplier<T> work) throws IOException {
@@ -112,56 +164,37 @@ record Jackson3(ObjectMapper mapper, ObjectMapper copy) implements Json.Mapper {
         }
     }
 
-    private record Question(JavaType type, String typeId, boolean wrapsRoot) {}
-
     private static final class Describer extends ValueDeserializer<Layout> {
         @Override
+        @SuppressWarnings("unchecked") // The method layout has set the attribute.
         public Layout deserialize(JsonParser parser, DeserializationContext context) {
-            var asked = (Question) context.getAttribute(Question.class);
-            JavaType type = asked.type().isReferenceType() ? asked.type().getReferencedType() : asked.type();
-            var subtypes = context.findTypeDeserializer(type);
-            if (type.isJavaLangObject() || type.isTypeOrSubTypeOf(JsonNode.class)) {
-                return Layout.of(Layout.Kind.ANY, type.getRawClass());
-            } else if (asked.wrapsRoot()) {
-                return Layout.of(Layout.Kind.OTHER, type.getRawClass());
-            } else if (subtypes != null && asked.typeId() == null) {
-                return Layout.subtypes(type.getRawClass(), subtypes.getPropertyName());
-            }
-            return layout(context,
-                    subtypes == null ? type : subtypes.getTypeIdResolver().typeFromId(context, asked.typeId()));
-        }
-
-        private static Layout layout(DeserializationContext context, JavaType type) {
-            var reader = context.findContextualValueDeserializer(type, null);
-            if (type.isContainerType() && reader.getClass().getName().startsWith("tools.jackson.")) {
-                return Layout.container(type.getRawClass(), type.isMapLikeType(), type.getContentType());
-            }
-            if (!(reader instanceof BeanDeserializerBase bean)
-                    || bean.getValueInstantiator().canCreateUsingDelegate()) {
-                return Layout.of(Layout.Kind.OTHER, type.getRawClass());
-            }
-            var properties = new ArrayList<Layout.Property>();
-            bean.properties().forEachRemaining(it -> properties.add(new Layout.Property(it.getName(),
-                    it.findAliases(context.getConfig()).stream().map(PropertyName::getSimpleName).toList(),
-                    it.getAnnotation(JsonDeserialize.class) != null || Beans.changesReading(it::getAnnotation)
-                            ? null : it.getType())));
-            return Layout.bean(type.getRawClass(), properties, bean.isCaseInsensitive());
+            return ((Function<DeserializationContext, Layout>) context.getAttribute(Layout.class)).apply(context);
         }
     }
 
-    private static final class Checks extends ValueSerializerModifier {
+    static final class Checks extends ValueSerializerModifier {
         private static final long serialVersionUID = 1;
+        private final transient Map<Class<?>, Map<String, Member>> written = new ConcurrentHashMap<>();
 
         @Override
         public ValueSerializer<?> modifySerializer(
                 SerializationConfig config, BeanDescription.Supplier bean, ValueSerializer<?> usual) {
-            boolean isBean = usual instanceof BeanSerializerBase || usual instanceof ToEmptyObjectSerializer;
-            String loss = !isBean ? null : Beans.loss(bean.getBeanClass(), usual.properties().hasNext()
-                    || bean.get().findAnyGetter() != null || config.findMixInClassFor(bean.getBeanClass()) != null);
+            Class<?> type = bean.getBeanClass();
+            boolean hasMixIn = config.findMixInClassFor(type) != null;
+            String loss = hasMixIn ? null : OtherJackson.annotation(type, 3, false);
+            if (usual instanceof BeanSerializerBase || usual instanceof ToEmptyObjectSerializer) {
+                var members = new LinkedHashMap<String, Member>();
+                usual.properties().forEachRemaining(it ->
+                        members.put(it.getName(), it.getMember() == null ? null : it.getMember().getMember()));
+                members.values().removeIf(Objects::isNull);
+                written.put(type, members);
+                loss = loss != null ? loss
+                        : Beans.loss(type, members.values(), hasMixIn || bean.get().findAnyGetter() != null);
+            }
             if (loss != null) {
                 return new Refusal(loss);
             }
-            return usual instanceof BeanSerializerBase plain && Beans.hasTypeId(bean.getBeanClass())
+            return usual instanceof BeanSerializerBase plain && Beans.hasTypeId(type)
                     ? new Jackson3Subtype(plain) : usual;
         }
     }

@@ -10,18 +10,26 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Predicate;
 import org.springframework.beans.factory.BeanFactoryUtils;
 import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.context.ApplicationContext;
 import org.springframework.core.NestedExceptionUtils;
 import org.springframework.util.Assert;
 import org.springframework.util.function.SingletonSupplier;
 
 /** Reads and writes JSON with the service's own mapper, of Jackson 2 or 3. */
-final class Json {
+final class Json implements SmartInitializingSingleton {
     interface Mapper {
+        /** Returns why only the other version of Jackson would read a class as it is meant, or null. */
+        String foreignAnnotation(Class<?> type);
+
         byte[] write(Object value) throws IOException;
 
-        /** Refuses trailing text, and 19.99 for an integer, which Jackson would read as 19. */
-        Object read(byte[] json, Type type) throws IOException;
+        /**
+         * Ignores unknown members. Refuses trailing text, and 19.99 for an integer, which Jackson would read as 19.
+         *
+         * @param allowsAbsent whether a primitive may lack a value, whatever the service's mapper says
+         */
+        Object read(byte[] json, Type type, boolean allowsAbsent) throws IOException;
 
         /** Returns the payload's member in which read has failed, or null. */
         String failedField(IOException error);
@@ -62,11 +70,26 @@ final class Json {
         mapper = SingletonSupplier.of(() -> find(context));
     }
 
+    /** With two versions, the question of which to use must not wait for the first event. */
+    @Override
+    public void afterSingletonsInstantiated() {
+        if (Libraries.JACKSON_2 && Libraries.JACKSON_3) {
+            mapper.obtain();
+        }
+    }
+
     private static Optional<Mapper> find(ApplicationContext context) {
-        String preferred = context.getEnvironment().getProperty("spring.http.converters.preferred-json-mapper");
-        boolean prefers2 = Libraries.JACKSON_2 && "jackson2".equals(preferred);
-        return (Libraries.JACKSON_3 && !prefers2 ? Jackson3.find(context) : Optional.<Mapper>empty())
-                .or(() -> Libraries.JACKSON_2 ? Jackson2.find(context) : Optional.empty());
+        var environment = context.getEnvironment();
+        String forWeb = environment.getProperty("spring.http.converters.preferred-json-mapper", "");
+        int version = environment.getProperty("postrider.jackson", Integer.class, forWeb.equals("jackson2") ? 2
+                : forWeb.equals("jackson") && Libraries.BOOT_4 ? 3 : 0);
+        Optional<Mapper> three = Libraries.JACKSON_3 && version != 2 ? Jackson3.find(context) : Optional.empty();
+        Optional<Mapper> two = Libraries.JACKSON_2 && version != 3 ? Jackson2.find(context) : Optional.empty();
+        Assert.state(two.isEmpty() || three.isEmpty(), "the service has mappers of Jackson 2 and 3, which write "
+                + "events differently; set postrider.jackson to the version that its events are made for");
+        Assert.state(version == 0 || three.isPresent() || two.isPresent(),
+                () -> "the service has no mapper of Jackson " + version + "; declare one, or change postrider.jackson");
+        return three.or(() -> two);
     }
 
     /** Chooses among several beans as Spring does for a parameter with the usual name. */
@@ -104,7 +127,7 @@ final class Json {
     }
 
     Object read(byte[] json, Type type) throws IOException {
-        return require().read(json, type);
+        return require().read(json, type, true);
     }
 
     /** Returns null unless the value is JSON. */
@@ -139,8 +162,14 @@ final class Json {
         if (layout == null) {
             try {
                 layout = require().layout(type, typeId);
+                String other = layout.kind() != Layout.Kind.BEAN && !layout.type().isEnum() && layout.fault() == null
+                        ? null : require().foreignAnnotation(layout.type());
+                layout = other == null ? layout
+                        : Layout.faulty(layout.type(), layout.type().getSimpleName() + " " + other);
             } catch (IOException | RuntimeException e) {
-                layout = Layout.of(Layout.Kind.OTHER, Void.class);
+                boolean isDefinition = typeId == null || typeId.equals(Layout.ITSELF);
+                layout = Layout.faulty(Void.class,
+                        isDefinition ? NestedExceptionUtils.getMostSpecificCause(e).getMessage() : null);
             }
             if (typeId == null || layout.kind() == Layout.Kind.BEAN && layouts.size() < MAX_LAYOUTS) {
                 layouts.put(key, layout);

@@ -1,10 +1,18 @@
 package io.github.postrider.spring;
 
+import com.fasterxml.jackson.annotation.JsonFormat;
+import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import com.fasterxml.jackson.annotation.JsonIncludeProperties;
+import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import java.lang.annotation.Annotation;
+import java.lang.reflect.Member;
 import java.lang.reflect.Type;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.function.Function;
+import java.util.stream.Stream;
 
 /**
  * What the service's mapper reads for a type, one level deep.
@@ -12,38 +20,77 @@ import java.util.TreeMap;
  * @param properties by each name under which one is read
  * @param items the type of a list's items or a map's values
  * @param typeProperty the member that names the subtype, if there are subtypes
+ * @param fault why the type cannot read what it writes, or null
  */
-record Layout(Kind kind, Class<?> type, Map<String, Property> properties, Type items, String typeProperty) {
-    /** Nothing is known of OTHER, which may have a deserializer of its own. */
-    enum Kind { BEAN, LIST, MAP, ANY, SUBTYPES, OTHER }
+record Layout(Kind kind, Class<?> type, Map<String, Property> properties, List<Primitive> primitives, Type items,
+        String typeProperty, String fault) {
+    /** Jackson itself reads a VALUE. Nothing is known of OTHER, which may have a deserializer of its own. */
+    enum Kind { BEAN, LIST, MAP, ANY, SUBTYPES, VALUE, OTHER }
 
-    /** Its type is null if an annotation changes how it is read. */
-    record Property(String name, List<String> aliases, Type type) {}
+    /** Its type is null if an annotation changes how it is read. The member is a field, a setter or a constructor. */
+    record Property(String name, List<String> aliases, Type type, Class<?> raw, Member member, boolean hasPattern) {
+        static Property of(String name, List<String> aliases, Type type, Class<?> raw, Member member,
+                Function<Class<? extends Annotation>, Annotation> annotations) {
+            var format = (JsonFormat) annotations.apply(JsonFormat.class);
+            boolean isPlain = Stream.of(JsonIgnoreProperties.class, JsonIncludeProperties.class, JsonTypeInfo.class)
+                    .allMatch(it -> annotations.apply(it) == null) && (format == null || isText(format));
+            return new Property(name, aliases, isPlain ? type : null, raw, member, format != null);
+        }
 
-    static Layout bean(Class<?> type, List<Property> properties, boolean ignoresCase) {
+        private static boolean isText(JsonFormat format) {
+            return format.with().length + format.without().length == 0
+                    && (format.shape() == JsonFormat.Shape.ANY || format.shape() == JsonFormat.Shape.STRING);
+        }
+    }
+
+    /** A property to which Jackson gives 0 or false for want of a value. */
+    record Primitive(Property property, boolean isOptional, boolean hasDefault) {}
+
+    /** The id of a concrete class that is asked about for itself, although it has subtypes. */
+    static final String ITSELF = "\0";
+
+    static Layout bean(Bean bean, List<Property> properties, boolean ignoresCase) {
         Map<String, Property> byName = ignoresCase ? new TreeMap<>(String.CASE_INSENSITIVE_ORDER) : new HashMap<>();
         for (Property property : properties) {
             byName.put(property.name(), property);
             property.aliases().forEach(alias -> byName.putIfAbsent(alias, property));
         }
-        return new Layout(Kind.BEAN, type, byName, null, null);
+        var primitives = properties.stream().filter(it -> it.raw().isPrimitive()).map(bean::primitive).toList();
+        return new Layout(Kind.BEAN, bean.type(), byName, primitives, null, null, bean.fault(byName));
     }
 
     static Layout container(Class<?> type, boolean isMap, Type items) {
-        return new Layout(isMap ? Kind.MAP : Kind.LIST, type, Map.of(), items, null);
+        return new Layout(isMap ? Kind.MAP : Kind.LIST, type, Map.of(), List.of(), items, null, null);
     }
 
     static Layout subtypes(Class<?> type, String typeProperty) {
-        return new Layout(Kind.SUBTYPES, type, Map.of(), null, typeProperty);
+        return new Layout(Kind.SUBTYPES, type, Map.of(), List.of(), null, typeProperty, null);
     }
 
     static Layout of(Kind kind, Class<?> type) {
-        return new Layout(kind, type, Map.of(), null, null);
+        return new Layout(kind, type, Map.of(), List.of(), null, null, null);
+    }
+
+    /** Takes the class of a deserializer that is neither a bean's nor a container's. */
+    static Layout readBy(Class<?> reader, Class<?> type) {
+        if (reader.getSimpleName().equals("AbstractDeserializer")) {
+            return faulty(type, type.getSimpleName() + " is abstract; give it @JsonTypeInfo and @JsonSubTypes");
+        }
+        boolean isJacksons = reader.getName().matches("(tools|com\\.fasterxml)\\.jackson\\.(?!.*(Factory|Bean)).*");
+        return of(isJacksons ? Kind.VALUE : Kind.OTHER, type);
+    }
+
+    static Layout faulty(Class<?> type, String fault) {
+        return new Layout(Kind.OTHER, type, Map.of(), List.of(), null, null, fault);
     }
 
     boolean reads(String member) {
         return kind == Kind.BEAN ? properties.containsKey(member)
                 : kind != Kind.LIST && !takesAnyObject() && (member.equals(typeProperty) || Beans.has(type, member));
+    }
+
+    boolean hasNoFields() {
+        return kind == Kind.BEAN && properties.isEmpty() && Beans.dataFields(type).isEmpty();
     }
 
     boolean takesAnyObject() {

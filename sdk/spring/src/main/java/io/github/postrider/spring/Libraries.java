@@ -4,6 +4,7 @@ import org.springframework.util.ClassUtils;
 
 /** Says which optional libraries the service has. A class that uses one must not be loaded without it. */
 final class Libraries {
+    static final boolean BOOT_4 = has("org.springframework.boot.EnvironmentPostProcessor");
     static final boolean H2 = has("org.h2.Driver");
     static final boolean JPA = has("jakarta.persistence.Entity") && has("org.springframework.orm.jpa.JpaDialect");
     static final boolean HIBERNATE = JPA && has("org.hibernate.Session");

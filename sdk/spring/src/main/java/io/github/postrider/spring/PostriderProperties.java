@@ -28,10 +28,12 @@ import org.springframework.util.StringUtils;
  * @param concurrency how many partitions are handled at once. The default is spring.kafka.listener.concurrency, or 1.
  * @param batch how many events of a partition may share a transaction. If one fails, the handlers before it run again.
  * @param keyFile the relay's protect.encryption_key_file, with which encrypted fields are decrypted
+ * @param payloadColumns whether members beside a value's "payload" are the relay's record.value.fields
  * @param consumers further consumer groups, by name
  * @param schema the schema of the outbox and inbox tables, if it is not the connection's default
  * @param initializeSchema when to create the outbox and inbox tables at the start; "embedded" means on H2
  * @param payloadType the payload type of an outbox that is created on PostgreSQL; "bytes" takes any format
+ * @param jackson the version of Jackson that reads and writes events, if the service has mappers of both 2 and 3
  */
 @ConfigurationProperties(prefix = "postrider", ignoreUnknownFields = false)
 record PostriderProperties(
@@ -47,10 +49,12 @@ record PostriderProperties(
         Integer concurrency,
         @DefaultValue("1") int batch,
         String keyFile,
+        Boolean payloadColumns,
         @DefaultValue Map<String, Further> consumers,
         String schema,
         @DefaultValue("embedded") InitializeSchema initializeSchema,
-        @DefaultValue("json") PayloadType payloadType) {
+        @DefaultValue("json") PayloadType payloadType,
+        Integer jackson) {
 
     enum OnFailure { DEAD_LETTER, SKIP, HOLD }
 
@@ -72,7 +76,8 @@ record PostriderProperties(
             Start start,
             Integer concurrency,
             Integer batch,
-            String keyFile) {
+            String keyFile,
+            Boolean payloadColumns) {
         /** Spring calls this for a plain value, such as the relay's POSTRIDER_CONSUMERS_GROUPS, which is no group. */
         public static Further valueOf(String ignored) {
             return null;
@@ -87,6 +92,7 @@ record PostriderProperties(
         Assert.isTrue(group != null || consumers.isEmpty() || !isSet,
                 "ignored-types, on-failure, continue-on-loss and start apply to one group each; "
                         + "move them from postrider to postrider.consumers.<group>");
+        Assert.isTrue(jackson == null || jackson == 2 || jackson == 3, "postrider.jackson must be 2 or 3");
         schema = StringUtils.hasText(schema) ? schema.strip() : null;
     }
 
@@ -95,14 +101,15 @@ record PostriderProperties(
         var inbox = new InboxSchema(schema);
         var all = new ArrayList<GroupSettings>();
         all.add(new GroupSettings(GroupSettings.TOP_LEVEL, group, topics, createTopics, ignoredTypes, onFailure,
-                retryFor, unknownTypeFor, continueOnLoss, start, concurrency, batch, keyFile, inbox));
+                retryFor, unknownTypeFor, continueOnLoss, start, concurrency, batch, keyFile, payloadColumns, inbox));
         consumers.forEach((name, own) -> {
             String prefix = "postrider.consumers." + name + ".";
             Assert.isTrue(!own.topics().isEmpty(), "set " + prefix + "topics");
             all.add(new GroupSettings(prefix, name, own.topics(), or(own.createTopics(), createTopics),
                     own.ignoredTypes(), own.onFailure(), or(own.retryFor(), retryFor),
                     or(own.unknownTypeFor(), unknownTypeFor), own.continueOnLoss(), own.start(),
-                    or(own.concurrency(), concurrency), or(own.batch(), batch), or(own.keyFile(), keyFile), inbox));
+                    or(own.concurrency(), concurrency), or(own.batch(), batch), or(own.keyFile(), keyFile),
+                    or(own.payloadColumns(), payloadColumns), inbox));
         });
         return all;
     }

@@ -31,12 +31,14 @@ final class Reader {
     // These two are null if the service has none.
     private final EventDecoder decoder;
     private final Keys keys;
+    private final Boolean hasColumns; // It is null unless the service has said.
 
-    Reader(Json json, EventDecoder decoder, Keys keys) {
+    Reader(Json json, EventDecoder decoder, Keys keys, Boolean hasColumns) {
         this.json = json;
         this.wrappers = new Wrappers(json);
         this.decoder = decoder;
         this.keys = keys;
+        this.hasColumns = hasColumns;
     }
 
     /** Runs in a worker, because it can parse the value. */
@@ -115,7 +117,8 @@ final class Reader {
             throw Failure.undecodable(
                     "the value has a schema id but no JSON; it is probably Avro, so declare an EventDecoder bean");
         }
-        value = value == null ? null : wrappers.unwrap(Wrappers.withoutFrame(value), json.layout(type, null));
+        value = value == null ? null
+                : wrappers.unwrap(Wrappers.withoutFrame(value), json.layout(type, null), hasColumns);
         if (Wrappers.isNull(value)) {
             return new Payload(null, false);
         }
@@ -142,9 +145,10 @@ final class Reader {
     private Object parse(byte[] value, Type type, boolean framed, boolean isSecret) {
         Layout layout = json.layout(type, null);
         Object tree = layout.kind() == Layout.Kind.ANY ? null : json.tree(value);
-        new Inspection(json, framed).visit(type, tree, "payload");
+        var inspection = new Inspection(json, framed);
+        inspection.visit(type, tree, "payload", true);
         try {
-            return json.read(value, type);
+            return json.require().read(value, type, inspection.allowsAbsent());
         } catch (IOException e) {
             String message = "the payload cannot be decoded";
             if (layout.kind() == Layout.Kind.LIST && tree instanceof Map) {

@@ -26,7 +26,8 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
         var delivery = new Delivery(recordOf(row), null);
         // A consumer that holds looks for no parked keys, of which a test has none.
         var properties = new GroupSettings(handlers.settings.prefix(), group, Set.of("test"), false, Set.of(),
-                OnFailure.HOLD, Duration.ZERO, Duration.ZERO, false, null, null, 1, null, handlers.settings.schema());
+                OnFailure.HOLD, Duration.ZERO, Duration.ZERO, false, null, null, 1, null, null,
+                handlers.settings.schema());
         var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers, List.of());
         try {
             return context.getBean(Tracing.class).continuing(delivery, group, () ->

@@ -116,34 +116,42 @@ record Wrappers(Json json) {
     }
 
     /** Returns the payload, or the wrapper if the handler's type describes that. */
-    byte[] unwrap(byte[] wrapped, Layout type) {
+    byte[] unwrap(byte[] wrapped, Layout type, Boolean hasColumns) {
         byte[] value = wrapped;
+        Boolean columns = hasColumns;
         for (int i = 0; i < MAX_LAYERS; i++) {
             value = type.takesText() ? value : plain(value);
             Layer layer = type.takesAnyObject() ? null : open(value);
-            if (layer == null || layer.kind() == Kind.NONE || !isInside(layer, type)) {
+            if (layer == null || layer.kind() == Kind.NONE || !isInside(layer, type, columns)) {
                 break;
             }
             value = layer.members().get("payload");
+            columns = layer.kind() == Kind.SCHEMA ? columns : Boolean.FALSE; // They come once, around an envelope.
         }
         return value;
     }
 
-    private boolean isInside(Layer layer, Layout type) {
+    private boolean isInside(Layer layer, Layout type, Boolean columns) {
         if (layer.kind() != Kind.FIELDS && !type.reads("payload")) {
             return true;
         }
         byte[] inner = plain(layer.members().get("payload"));
+        boolean mayBeEvent = isDocument(inner) || isNull(inner);
+        if (layer.kind() == Kind.FIELDS && !Boolean.TRUE.equals(columns)) {
+            if (columns != null || type.reads("payload") || type.hasNoFields() || !mayBeEvent) {
+                return false;
+            }
+            throw Failure.undecodable("the value has members beside payload, which may be the relay's columns or the "
+                    + "event's own fields; set postrider.payload-columns to true if the relay has record.value.fields, "
+                    + "and otherwise to false");
+        }
         Set<String> beside = layer.members().keySet().stream().filter(type::reads).collect(Collectors.toSet());
         Set<String> inside = json.members(inner).keySet().stream().filter(type::reads).collect(Collectors.toSet());
-        if (beside.isEmpty()) {
-            return isDocument(inner) || isNull(inner);
-        }
-        if (beside.containsAll(inside) || (layer.kind() == Kind.FIELDS && type.reads("payload"))) {
-            return false;
-        }
         if (inside.containsAll(beside)) {
-            return true;
+            return mayBeEvent;
+        }
+        if (inside.isEmpty() || (beside.contains("payload") && beside.containsAll(inside))) {
+            return false;
         }
         throw Failure.undecodable("the handler's type has fields both beside and inside the member payload; "
                 + "describe only one of the two");

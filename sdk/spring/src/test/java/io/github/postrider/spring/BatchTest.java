@@ -285,7 +285,8 @@ class BatchTest {
             action.accept(event.id());
         };
         var settings = new GroupSettings("", "group", Set.of("events"), false, Set.of("Ignored"), OnFailure.DEAD_LETTER,
-                Duration.ofMinutes(1), Duration.ofMinutes(1), false, null, null, 100, null, new InboxSchema(null));
+                Duration.ofMinutes(1), Duration.ofMinutes(1), false, null, null, 100, null, null,
+                new InboxSchema(null));
         DataSource dataSource = service.bean(DataSource.class);
         Handlers handlers = service.bean(Groups.class).topLevel();
         Tracing tracing = service.bean(Tracing.class);

@@ -158,7 +158,8 @@ class HandlerTransactionTest {
     static Outcome apply(Service service, String id, String type, String payload) {
         Handlers handlers = service.bean(Groups.class).topLevel();
         var settings = new GroupSettings("", "group", Set.of("events"), false, Set.of(), OnFailure.DEAD_LETTER,
-                Duration.ZERO, Duration.ZERO, false, null, null, 1, null, handlers.settings.schema());
+                Duration.ZERO, Duration.ZERO, false, null, null, 1, null, null,
+                handlers.settings.schema());
         DataSource dataSource = service.bean(DataSource.class);
         var manager = TransactionManagers.of(dataSource, service.context());
         return new Inbox(settings, dataSource, manager, handlers, List.of()).apply(Service.delivery(id, type, payload));

@@ -20,6 +20,8 @@ import jakarta.validation.constraints.Size;
 import java.math.BigDecimal;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Instant;
+import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
@@ -29,7 +31,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.junit.jupiter.api.AfterAll;
-import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Named;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -42,6 +44,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 /** Runs the cases that the three consumers share, and those that only Jackson has. */
 class PayloadCasesTest {
     private static final String KEYS = "../../payload/protect/testdata/keys.json";
+    private static final Map<Object, ConfigurableApplicationContext> BY_COLUMNS = new HashMap<>();
     private static ConfigurableApplicationContext context;
 
     @JsonIgnoreProperties(ignoreUnknown = true)
@@ -58,6 +61,14 @@ class PayloadCasesTest {
     record Customer(String name, Address address) {}
 
     record Envelope(String eventId, Order payload) {}
+
+    record Account(long id, @Nullable String tenant) {}
+
+    record Total(long cents) {}
+
+    record Charge(String no, long amount, boolean gift, Total total) {}
+
+    record Timed(Instant at) {}
 
     static class Empty {}
 
@@ -124,21 +135,28 @@ class PayloadCasesTest {
         @PostriderHandler("flagged") void on(Flagged it) { payload = it; }
         @PostriderHandler("flat") void on(Flat it) { payload = it; }
         @PostriderHandler("number") void parse(Map<String, Object> it) { Integer.parseInt(it.toString()); }
-        @PostriderHandler("payment") void on(Payment it) { payload = it; }
+        @PostriderHandler("method") void on(Payment it) { payload = it; }
+        @PostriderHandler("account") void on(Account it) { payload = it; }
+        @PostriderHandler("payment") void on(Charge it) { payload = it; }
+        @PostriderHandler("timed") void on(Timed it) { payload = it; }
     }
 
-    @BeforeAll
-    static void start() {
-        context = new SpringApplicationBuilder(Received.class, Service.Plain.class).logStartupInfo(false)
+    @BeforeEach
+    void useNoSetting() {
+        context = BY_COLUMNS.computeIfAbsent("", PayloadCasesTest::start);
+    }
+
+    private static ConfigurableApplicationContext start(Object columns) {
+        return new SpringApplicationBuilder(Received.class, Service.Plain.class).logStartupInfo(false)
                 .properties(Service.WITHOUT_JPA, "spring.flyway.enabled=false",
                         "spring.data.jpa.repositories.enabled=false")
                 .run("--spring.jackson.property-naming-strategy=LOWER_CAMEL_CASE",
-                        "--spring.jackson.default-property-inclusion=non_absent");
+                        "--spring.jackson.default-property-inclusion=non_absent", "--postrider.payload-columns=" + columns);
     }
 
     @AfterAll
     static void stop() {
-        context.close();
+        BY_COLUMNS.values().forEach(ConfigurableApplicationContext::close);
     }
 
     @SuppressWarnings("unchecked")
@@ -151,6 +169,7 @@ class PayloadCasesTest {
     @ParameterizedTest
     @MethodSource("cases")
     void followsTheSharedCase(Map<String, Object> given) throws Exception {
+        context = BY_COLUMNS.computeIfAbsent(given.getOrDefault("columns", ""), PayloadCasesTest::start);
         context.getBean(Groups.class).topLevel().useKeys(given.containsKey("keys") ? KEYS : null);
         var headers = (Map<?, ?>) given.getOrDefault("headers", Map.of("event_id", "e1", "event_type", "T"));
         Delivery delivery = identified((String) given.get("value"), headers);
@@ -175,7 +194,7 @@ class PayloadCasesTest {
         assertThat(handle("patch", of("{'isAge':true}"))).hasFieldOrPropertyWithValue("age", null);
         assertThat(handle("nullable", of(null))).isNull();
         assertThat(handle("bytes", of("\0\0\0\0\7x"))).isEqualTo("\0\0\0\0\7x".getBytes(UTF_8));
-        assertThat(handle("payment", of("{'schema':null,'payload':{'netAmount':99999999999999.990,'kind':'card'}}")))
+        assertThat(handle("method", of("{'schema':null,'payload':{'netAmount':99999999999999.990,'kind':'card'}}")))
                 .isEqualTo(new Card(new BigDecimal("99999999999999.990"), null));
     }
 
@@ -183,9 +202,9 @@ class PayloadCasesTest {
     void refusesWhatWouldLeaveAFieldEmpty() {
         context.getBean(Groups.class).topLevel().useKeys(null);
         assertThat(reason("hidden", of("{'sku':'TEA'}"))).contains("none of the fields of Hidden");
-        assertThat(reason("payment", of("{'kind':'card','net_amount':1}"))).contains("payload.netAmount");
-        assertThat(reason("payment", of("{'kind':'card','details':{'$encrypted':'x'}}"))).contains("is encrypted");
-        assertThat(reason("payment", of("{'kind':'cash'}"))).contains("cannot be decoded");
+        assertThat(reason("method", of("{'kind':'card','net_amount':1}"))).contains("payload.netAmount");
+        assertThat(reason("method", of("{'kind':'card','details':{'$encrypted':'x'}}"))).contains("is encrypted");
+        assertThat(reason("method", of("{'kind':'cash'}"))).contains("cannot be decoded");
         assertThat(reason("flagged", of("{'sku':'s','isActive':true}"))).contains("spells it isActive");
         assertThat(reason("flat", of("{'address':{'$encrypted':'x'}}"))).contains("is encrypted");
         assertThat(reason("orders", of("{'sku':'TEA'}"))).contains("one event at a time");

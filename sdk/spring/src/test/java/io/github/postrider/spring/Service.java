@@ -107,7 +107,8 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
 
     static GroupSettings properties(String group, OnFailure onFailure) {
         return new GroupSettings("postrider.", group, Set.of("events"), false, Set.of(), onFailure,
-                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null, null, 1, null, new InboxSchema(null));
+                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null, null, 1, null, null,
+                new InboxSchema(null));
     }
 
     static Delivery delivery(String id, String type, String payload) {

@@ -1,0 +1,87 @@
+package io.github.postrider.spring;
+
+import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import com.fasterxml.jackson.annotation.JsonUnwrapped;
+import io.github.postrider.spring.Layout.Primitive;
+import io.github.postrider.spring.Layout.Property;
+import java.lang.annotation.Annotation;
+import java.lang.reflect.Field;
+import java.lang.reflect.Member;
+import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.util.Arrays;
+import java.util.Map;
+import java.util.stream.Stream;
+import org.springframework.beans.BeanUtils;
+import org.springframework.core.KotlinDetector;
+import org.springframework.core.MethodParameter;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+
+/**
+ * Compares what the mapper reads of a class with what it writes.
+ *
+ * @param made the class that takes the values, which is the type or its builder
+ * @param written the getter or field of each member, or null if the type is not written as an object
+ * @param omitsZero whether the mapper leaves out default values
+ */
+record Bean(Class<?> type, Class<?> made, boolean canConstruct, Map<String, Member> written, boolean omitsZero) {
+    String fault(Map<String, Property> read) {
+        if (written == null || type.getName().startsWith("java.")) {
+            return null;
+        }
+        if (!canConstruct && !ClassUtils.isInnerClass(type)) {
+            return type.getSimpleName() + " cannot be constructed; make its constructor public, mark one @JsonCreator, "
+                    + "or add @Jacksonized or the Kotlin module for your version of Jackson";
+        }
+        var id = Beans.find(type, JsonTypeInfo.class);
+        for (Field field : Beans.dataFields(type)) {
+            boolean isRead = read.values().stream().anyMatch(it -> belongsTo(it, field));
+            for (var member : written.entrySet()) {
+                if (read.containsKey(member.getKey()) || id != null && id.property().equals(member.getKey())
+                        || Beans.annotations(field).anyMatch(JsonUnwrapped.class::isInstance)) {
+                    continue;
+                }
+                // A getter with another name may be derived. If nothing can fill a final field of its type, it is not.
+                if (Beans.names(member.getValue().getName(), field) || !isRead && Modifier.isFinal(field.getModifiers())
+                        && member.getValue() instanceof Method getter && getter.getReturnType() == field.getType()) {
+                    return ("%s.%s is written as %3$s, but not read; mark the field or its constructor parameter "
+                            + "@JsonProperty(\"%3$s\"), or make it transient")
+                            .formatted(type.getSimpleName(), field.getName(), member.getKey());
+                }
+            }
+        }
+        return null;
+    }
+
+    private boolean belongsTo(Property property, Field field) {
+        Member getter = written == null ? null : written.get(property.name());
+        return Beans.names(property.name(), field) || Stream.of(property.member(), getter)
+                .anyMatch(it -> it != null && Beans.names(it.getName(), field));
+    }
+
+    /** NON_NULL does not make a primitive optional, because it never leaves one out. */
+    Primitive primitive(Property property) {
+        Field field = Beans.dataFields(type).stream().filter(it -> belongsTo(property, it)).findFirst().orElse(null);
+        boolean isOptional = property.raw() == boolean.class || omitsZero
+                || leavesOutZero(Beans.find(type, JsonInclude.class)) || field != null
+                && Beans.annotations(field).anyMatch(it -> Nullability.marks(it) || leavesOutZero(it));
+        return new Primitive(property, isOptional, field != null && hasDefault(field));
+    }
+
+    private static boolean leavesOutZero(Annotation annotation) {
+        return annotation instanceof JsonInclude include && include.value() == JsonInclude.Include.NON_DEFAULT;
+    }
+
+    private boolean hasDefault(Field field) {
+        var primary = KotlinDetector.isKotlinType(type) ? BeanUtils.findPrimaryConstructor(type) : null;
+        if (primary != null) { // Kotlin requires an initial value of any other property.
+            int index = Arrays.asList(BeanUtils.getParameterNames(primary)).indexOf(field.getName());
+            return index < 0 || new MethodParameter(primary, index).isOptional();
+        }
+        Field holder = ReflectionUtils.findField(made, field.getName());
+        return ReflectionUtils.findMethod(type, "$default$" + field.getName()) != null // It is Lombok's.
+                || holder != null && Beans.hasDefault(made, holder);
+    }
+}
