@@ -18,25 +18,33 @@ maven() (
     MAVEN_OPTS="-XX:+UseSerialGC -XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" quietly mvn --quiet --batch-mode "$@"
 )
 
-# check_spring builds the example in one run with the starter, which therefore need not be installed.
-check_spring() {
-    local both=$SPRING_SDK/target/with-example.xml
+# with_starter MODULE ARGUMENT… builds a module in one run with the starter, which therefore need not be installed.
+with_starter() {
+    local both=$SPRING_SDK/target/with-${1##*/}.xml
     mkdir -p "${both%/*}"
-    cat >"$both" <<'POM'
+    cat >"$both" <<POM
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev</groupId><artifactId>both</artifactId><version>1</version><packaging>pom</packaging>
-  <modules><module>..</module><module>../../../examples/spring</module></modules>
+  <modules><module>..</module><module>../../../$1</module></modules>
 </project>
 POM
-    maven --file "$both" -Dmaven.compiler.failOnWarning test-compile && maven --file "$SPRING_SDK" checkstyle:check
+    maven --file "$both" "${@:2}"
 }
+
+check_spring() {
+    with_starter examples/spring -Dmaven.compiler.failOnWarning test-compile && maven --file "$SPRING_SDK" checkstyle:check
+}
+
+test_event_classes() { with_starter sdk/spring/event-classes -Dtest=EventClassesTest -Dsurefire.failIfNoSpecifiedTests=false "$@" test; }
 
 # test_spring runs the starter's tests, unless Go packages or flags were named. They compare its tables with the binary's.
 test_spring() {
     ((${#PATTERNS[@]} + ${#USER_FLAGS[@]} == 0)) || return 0
     stage 'spring, Boot 3' maven --file "$SPRING_SDK" test
     stage 'spring, Boot 4' maven --file "$SPRING_SDK" -Dboot4 test
+    stage 'spring, Lombok and Kotlin on Boot 3' test_event_classes
+    stage 'spring, Lombok and Kotlin on Boot 4' test_event_classes -Pon-boot4
 }
 
 # test_libraries_briefly is for the default tier. The suites run side by side, and so do Python's slowest files, which mostly wait.

@@ -207,6 +207,7 @@
           <configLocation>checkstyle.xml</configLocation>
           <sourceDirectories>
             <directory>src</directory>
+            <directory>event-classes/src</directory>
             <directory>../../examples/spring/src</directory>
             <directory>../../relay/internal/tests/services/testdata/spring</directory>
           </sourceDirectories>

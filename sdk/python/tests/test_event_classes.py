@@ -10,7 +10,7 @@ from uuid import UUID, uuid4
 
 import pydantic
 import pytest
-from conftest import TIER
+from conftest import TIER, on
 from pydantic import AwareDatetime, BaseModel, BeforeValidator, Field, PlainSerializer, RootModel, field_serializer
 from pydantic.alias_generators import to_camel
 from shop import KEY
@@ -53,6 +53,15 @@ class Line:
 
     def __post_init__(self):
         self.id, self.doubled = uuid4(), self.price * 2
+
+
+@dataclass
+class Derived:
+    count: int
+    doubled: int = field(init=False)
+
+    def __post_init__(self):
+        self.doubled = self.count * 2
 
 
 @dataclass
@@ -147,7 +156,8 @@ CLASSES = {
     "a union of dataclasses": (Line | Placed | None, placed()),
     "a list": (list[Placed], [placed(), placed()]),
     "a TypedDict": (Lines, {"first": line()}),
-    "dataclasses in a model": holding(dict[int, tuple[Line, ...]], {1: (line(), line()), 2: ()}),
+    "dataclasses in a model": holding(dict[int, tuple[Placed, ...]], {1: (placed(), placed()), 2: ()}),
+    "a derived field in a model": holding(list[Derived], [Derived(2)]),
     "a root model": (RootModel[list[Placed]], RootModel[list[Placed]]([placed()])),
     "a base model and a sealed type": (Paid, Paid(is_gift=True, method=Cash())),
     "a generic model": (Page[Placed], Page[Placed](items=[placed()])),
@@ -165,6 +175,11 @@ CLASSES = {
 @pytest.mark.parametrize(("kind", "written"), CLASSES.values(), ids=CLASSES)
 def test_an_event_comes_back_equal(kind, written):
     assert receive(kind, _as_json(written)).payload == written
+
+
+def test_a_generated_field_that_pydantic_would_leave_out_is_refused():
+    with pytest.raises(TypeError, match=r"payload\.data\.id has init=False"):
+        _as_json(holding(Line, line())[1])
 
 
 def test_a_field_with_init_false_keeps_its_default_only_if_it_is_absent():
@@ -221,6 +236,7 @@ def test_a_model_can_name_the_unit_of_its_times():
     assert receive(kind, '{"at":86400000}').payload.at == datetime(1970, 1, 2, tzinfo=UTC)
 
 
+@on()
 def test_none_is_written_as_a_tombstone(db):
     db.create()
     handlers, got = Handlers(), []

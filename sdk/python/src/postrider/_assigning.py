@@ -30,7 +30,8 @@ def _assign_fields(shape: Shape, cls: type, made: object, data: dict[str, object
     present = [each for each in shape.attributes[cls] if each.member in data]
     # A set, or code that sorts or filters, pairs an item with another's JSON.
     is_other = is_item and any(
-        type(own := getattr(made, each.name, None)) is type(data[each.member]) in (str, int) and own != data[each.member]
+        type(own := getattr(made, each.name, None)) is type(data[each.member]) in (str, int)
+        and own != data[each.member]
         for each in present
         if not each.validator
     )

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import dataclasses
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from typing import Any, cast
+from typing import Any, cast, get_type_hints
 
+from pydantic import PydanticSchemaGenerationError, TypeAdapter
 from pydantic_core import CoreConfig, SchemaValidator
 
 Schema = Mapping[str, Any]
@@ -45,7 +48,7 @@ class Default:
 class Attribute:
     name: str
     member: str
-    validator: SchemaValidator | None  # It has one if it has init=False, for which pydantic ignores the member.
+    validator: SchemaValidator | TypeAdapter[Any] | None  # It has one if it has init=False.
 
 
 @dataclass(eq=False)
@@ -124,7 +127,7 @@ class _Builder:
     def _add_fields(self, shape: Shape, place: _Place, members: dict[str, list[_Place]]) -> None:
         schema, config = place.schema, place.config
         fields = schema["fields"] if isinstance(schema["fields"], dict) else {f["name"]: f for f in schema["fields"]}
-        for name, each in fields.items():
+        for name, each in (_left_out(place.cls, fields) | fields).items():
             alias = each.get("validation_alias") if config.get("validate_by_alias", True) else None
             paths = [] if not alias else [[alias]] if isinstance(alias, str) else alias
             paths = [paths] if paths and not isinstance(paths[0], list) else paths
@@ -132,8 +135,10 @@ class _Builder:
                 paths = [*paths, [name]]
             for path in paths:
                 members[path[0]].append(replace(place, schema=self._along(tuple(path[1:]), each["schema"])))
-            whole = {"type": "definitions", "schema": each["schema"], "definitions": list(self._definitions.values())}
-            validator = None if each.get("init", True) else SchemaValidator(whole, cast(CoreConfig, config))
+            validator = each.get("adapter")
+            if not validator and not each.get("init", True):
+                whole = {"type": "definitions", "schema": each["schema"], "definitions": [*self._definitions.values()]}
+                validator = SchemaValidator(whole, cast(CoreConfig, config))
             shape.attributes.setdefault(place.cls, []).append(Attribute(name, paths[0][0], validator))
             if each["schema"]["type"] == "default" or not each.get("required", schema.get("total", True)):
                 reads, written = frozenset(path[0] for path in paths), each.get("serialization_alias", name)
@@ -187,6 +192,25 @@ def _check(place: _Place) -> None:
     written, read = (place.config.get(name, "utf8") for name in ("ser_json_bytes", "val_json_bytes"))
     if place.schema["type"] == "bytes" and written != "utf8" and read == "utf8" and not place.has_validator:
         raise TypeError(f"{place.owner} writes bytes as {written}, but would not decode them; set val_json_bytes too")
+
+
+def _left_out(cls: type, fields: Schema) -> dict[str, Schema]:
+    """pydantic's schema lacks a dataclass field that has init=False and no default."""
+    found: dict[str, Schema] = {}
+    for each in dataclasses.fields(cls) if dataclasses.is_dataclass(cls) else ():
+        if each.name not in fields:
+            with suppress(PydanticSchemaGenerationError):  # No writer can have written it.
+                adapter = _adapter(cls, each.name)
+                found[each.name] = {"schema": adapter.core_schema, "adapter": adapter}
+    return found
+
+
+@lru_cache(maxsize=1024)  # Ids name shapes, so a schema must be the same object each time.
+def _adapter(cls: type, name: str) -> TypeAdapter[Any]:
+    try:
+        return TypeAdapter(get_type_hints(cls, include_extras=True)[name])
+    except NameError as error:
+        raise TypeError(f"{cls.__name__}.{name} has init=False, and cannot be assigned: {error}") from None
 
 
 def _guesses_unit(place: _Place) -> bool:

@@ -3,6 +3,7 @@
 import dataclasses
 import math
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from datetime import date, datetime
 from decimal import Decimal
 from functools import lru_cache
@@ -63,7 +64,7 @@ def _describe(cls: Any) -> _Class | None:  # noqa: ANN401 - It is any class.
         or (field and any(isinstance(m, PlainSerializer | WrapSerializer) for m in field.metadata))
     )
     has_serializer = bool(decorators and decorators.model_serializers)
-    is_row, bases = hasattr(cls, "__mapper__"), map(vars, cls.__mro__[:-1] if dataclasses.is_dataclass(cls) else ())
+    is_row, bases = hasattr(cls, "__mapper__"), map(vars, () if issubclass(cls, BaseModel) else cls.__mro__[:-1])
     has_plain_class = any("__init__" in base and "__dataclass_fields__" not in base for base in bases)
     return _Class(frozenset(fields) - excluded, excluded, serialized, config, has_serializer, is_row, has_plain_class)
 
@@ -120,10 +121,21 @@ def _missing(value: object, dump: dict[Any, Any], cls: _Class) -> Iterator[Findi
             yield Finding("", _empty(name), None)
     elif not dump and cls.written:
         yield Finding("", _empty(name), None)
+    elif lost := _not_derived(value, dump):
+        yield Finding(f".{lost}", Lost("has init=False and no default, so pydantic leaves it out; give it one"), None)
     elif not dump or cls.has_plain_class:
         for each in sorted(held.keys() - cls.excluded - cls.written):
             if not each.startswith("_") and not hasattr(getattr(type(value), each, None), "__get__"):
                 yield Finding(f".{each}", Lost(f"is no field of {name}, and would be left out; use @dataclass"), None)
+
+
+def _not_derived(value: Any, dump: dict[Any, Any]) -> str:  # noqa: ANN401 - It is any dataclass.
+    """Returns a field that is left out, and for which a reader's __post_init__ would find another value."""
+    names = [f.name for f in dataclasses.fields(value) if not f.init and f.compare and f.name not in dump]
+    with suppress(ValueError, TypeError):  # It has an InitVar.
+        again = dataclasses.replace(value) if names else value
+        return next((name for name in names if getattr(again, name, None) != getattr(value, name, None)), "")
+    return ""
 
 
 def _empty(name: str) -> Lost:

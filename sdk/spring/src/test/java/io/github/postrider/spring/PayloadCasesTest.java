@@ -143,15 +143,16 @@ class PayloadCasesTest {
 
     @BeforeEach
     void useNoSetting() {
-        context = BY_COLUMNS.computeIfAbsent("", PayloadCasesTest::start);
+        context = BY_COLUMNS.computeIfAbsent(null, PayloadCasesTest::start);
     }
 
     private static ConfigurableApplicationContext start(Object columns) {
         return new SpringApplicationBuilder(Received.class, Service.Plain.class).logStartupInfo(false)
                 .properties(Service.WITHOUT_JPA, "spring.flyway.enabled=false",
                         "spring.data.jpa.repositories.enabled=false")
+                .properties(columns == null ? Map.of() : Map.of("postrider.payload-columns", columns))
                 .run("--spring.jackson.property-naming-strategy=LOWER_CAMEL_CASE",
-                        "--spring.jackson.default-property-inclusion=non_absent", "--postrider.payload-columns=" + columns);
+                        "--spring.jackson.default-property-inclusion=non_absent");
     }
 
     @AfterAll
@@ -169,7 +170,7 @@ class PayloadCasesTest {
     @ParameterizedTest
     @MethodSource("cases")
     void followsTheSharedCase(Map<String, Object> given) throws Exception {
-        context = BY_COLUMNS.computeIfAbsent(given.getOrDefault("columns", ""), PayloadCasesTest::start);
+        context = BY_COLUMNS.computeIfAbsent(given.get("columns"), PayloadCasesTest::start);
         context.getBean(Groups.class).topLevel().useKeys(given.containsKey("keys") ? KEYS : null);
         var headers = (Map<?, ?>) given.getOrDefault("headers", Map.of("event_id", "e1", "event_type", "T"));
         Delivery delivery = identified((String) given.get("value"), headers);
