@@ -237,7 +237,7 @@ func (r *trip) readWithTypedHandlers() {
 		Group: r.name, Topics: []string{r.topic}, DB: r.db, Dialect: dialectOfRig(r.rig), OnFailure: consumer.Skip,
 		Kafka: []kgo.Opt{kgo.SeedBrokers(r.brokers), kgo.MetadataMinAge(100 * time.Millisecond)}, Logger: slog.New(slog.DiscardHandler),
 		Hooks:   consumer.Hooks{Handled: func(string, string, consumer.Result, time.Duration) { handled.Add(1) }},
-		Handler: consumer.TypesOr(consumer.SkipUnknown, handlers...),
+		Handler: consumer.TypesOr(consumer.SkipUnknown, handlers...), PayloadColumns: new(strings.HasSuffix(r.choice[tripValue], ":fields")),
 	}
 	if r.keys != nil {
 		options.Decrypt = r.keys.Decrypt

@@ -58,8 +58,8 @@ func TestRoundTrip_EachConsumerGetsWhatEachWriterWroteInEveryJSONFormat(t *testi
 	w := newTrip(t)
 	w.startReader("go", []string{goTrip(t)})
 	w.startReader("python", []string{python(t), "testdata/python/trip.py"})
-	w.startReader("spring", append(command(t, "spring", current), "--spring.profiles.active=trip"))
-	written := []string{"go", "go-tombstone", "python", "spring", "spring-tombstone"}
+	w.startReader("spring", append(command(t, "spring", current), "--spring.profiles.active=trip", "--postrider.payload-columns=true"))
+	written := []string{"go", "go-tombstone", "python", "python-tombstone", "spring", "spring-tombstone"}
 	w.await("the writers", func() bool { return w.count("outbox_events") == len(written) })
 
 	registry := srfake.New()

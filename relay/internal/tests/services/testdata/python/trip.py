@@ -57,8 +57,9 @@ values = Values(
 )
 with sessions.begin() as session:
     write_event(session, "Values", values, aggregate_type="Trip", aggregate_id="python")
+    write_event(session, "Values", None, aggregate_type="Trip", aggregate_id="python-tombstone")
 
 kafka = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 group, topics, keys = os.environ["CONSUMER_GROUP"], [os.environ["ORDERS_TOPIC"]], os.environ["POSTRIDER_KEYFILE"]
-with Consumer(sessions, handlers, kafka=kafka, group=group, topics=topics, key_file=keys):
+with Consumer(sessions, handlers, kafka=kafka, group=group, topics=topics, key_file=keys, payload_columns=True):
     threading.Event().wait()

@@ -64,7 +64,7 @@ func main() {
 	must(err)
 	must(consumer.New(consumer.Options{Group: os.Getenv("CONSUMER_GROUP"), Topics: []string{os.Getenv("ORDERS_TOPIC")},
 		Kafka: []kgo.Opt{kgo.SeedBrokers(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"))}, DB: db, Dialect: outbox.Postgres,
-		Decrypt: keys.Decrypt, Handler: consumer.Types(consumer.Handle(receive))}).Run(ctx))
+		Decrypt: keys.Decrypt, PayloadColumns: new(true), Handler: consumer.Types(consumer.Handle(receive))}).Run(ctx))
 }
 
 func must(err error) {
