@@ -27,7 +27,7 @@ require (
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.2.1
 	github.com/postrider/postrider v0.0.0-20270110012402-5b9ed7c0e559
-	github.com/postrider/postrider/payload v0.0.0-20270109221417-4e487bb7cfb1
+	github.com/postrider/postrider/payload v0.0.0-20270110013237-2e3bb732b13f
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
 	github.com/spf13/cobra v1.10.2
