@@ -156,9 +156,8 @@ func (d *drill) createOutbox() {
 		d.allowAsIn(checkoutFile(d.t, d.forDatabase("deploy/grants/*.sql")))
 	}
 	if d.is("row-ids") {
-		if d.set("outbox.columns.event_id", "id"); d.subject == nil {
-			d.set("outbox.event_id_prefix", "none")
-		}
+		d.set("outbox.columns.event_id", "id")
+		d.set("outbox.event_id_prefix", "none")
 	}
 	d.allowMode()
 	d.pointAt(d.hosts)
