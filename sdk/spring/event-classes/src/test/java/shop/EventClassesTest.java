@@ -54,7 +54,7 @@ class EventClassesTest {
         return Stream.of(KotlinEventsKt.samples().stream(),
                 Stream.of(paid, new JavaEvents.Placed("1", 1999), new JavaEvents.ShowsItsBase(), new JavaEvents.Flat(),
                         new JavaEvents.GiftData("1", true), new JavaEvents.NamedGift().gift(), new JavaEvents.Derived(),
-                        JavaEvents.BuiltChild.builder().count(7).build()),
+                        new JavaEvents.TwiceNamedGift().gift(), JavaEvents.BuiltChild.builder().count(7).build()),
                 BOOT_4 ? Stream.of() : Stream.of(Built.builder().no("1").cents(7).build(),
                         BuiltByJackson.builder().no("1").count(0).build(), new JavaEvents.SnakeCase("1")))
                 .flatMap(it -> it);
@@ -151,7 +151,8 @@ class EventClassesTest {
     private <T> ConfigurableApplicationContext start(Class<?> application, Class<T> type, String... properties) {
         var handler = new EventHandler<>("T", type, event -> handled.add(event.payload()));
         return new SpringApplicationBuilder(application).logStartupInfo(false)
-                .properties("postrider.group=g", "postrider.topics=A-events", "spring.kafka.listener.auto-startup=false")
+                .properties("postrider.group=g", "postrider.topics=A-events")
+                .properties("spring.kafka.listener.auto-startup=false")
                 .properties(properties)
                 .initializers((GenericApplicationContext it) -> it.registerBean(EventHandler.class, () -> handler))
                 .run();

@@ -114,6 +114,17 @@ public final class JavaEvents {
         }
     }
 
+    /** It is written under both names. */
+    @Getter
+    public static class TwiceNamedGift {
+        @JsonProperty("isGift") private boolean isGift;
+
+        TwiceNamedGift gift() {
+            isGift = true;
+            return this;
+        }
+    }
+
     @Value
     @Builder
     public static class Built {

@@ -37,10 +37,14 @@ record Bean(Class<?> type, Class<?> made, boolean canConstruct, Map<String, Memb
         }
         var id = Beans.find(type, JsonTypeInfo.class);
         for (Field field : Beans.dataFields(type)) {
-            boolean isRead = read.values().stream().anyMatch(it -> belongsTo(it, field));
+            var names = read.keySet().stream().filter(name -> belongsTo(read.get(name), field)).toList();
+            boolean isRead = !names.isEmpty();
+            if (names.stream().anyMatch(written::containsKey)
+                    || Beans.annotations(field).anyMatch(JsonUnwrapped.class::isInstance)) {
+                continue;
+            }
             for (var member : written.entrySet()) {
-                if (read.containsKey(member.getKey()) || id != null && id.property().equals(member.getKey())
-                        || Beans.annotations(field).anyMatch(JsonUnwrapped.class::isInstance)) {
+                if (read.containsKey(member.getKey()) || id != null && id.property().equals(member.getKey())) {
                     continue;
                 }
                 // A getter with another name may be derived. If nothing can fill a final field of its type, it is not.
