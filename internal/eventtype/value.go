@@ -16,15 +16,8 @@ import (
 // Marshal is json.Marshal, but fails with the field's name where that would drop or alter a value.
 func Marshal(value any) ([]byte, error) {
 	text, err := json.Marshal(value) // It comes first, because it refuses a cycle.
-	if unsupported := (*json.UnsupportedTypeError)(nil); err != nil && errors.As(err, &unsupported) {
-		for _, f := range writingOf(indirect(reflect.TypeOf(value))).Fields {
-			if f.Type == unsupported.Type {
-				return nil, fmt.Errorf(`field %s of %T cannot be JSON; remove it, or tag it json:"-"`, f.Name, value)
-			}
-		}
-	}
 	if err != nil {
-		return nil, err
+		return nil, nameUnsupported(value, err)
 	}
 	switch l := findLoss(reflect.ValueOf(value)); {
 	case l == nil:
@@ -35,6 +28,16 @@ func Marshal(value any) ([]byte, error) {
 		slices.Reverse(l.path)
 		return nil, fmt.Errorf("field %s: %s %s", strings.Join(l.path, "."), l.in, l.reason)
 	}
+}
+
+func nameUnsupported(value any, err error) error {
+	var unsupported *json.UnsupportedTypeError
+	for _, f := range writingOf(indirect(reflect.TypeOf(value))).Fields {
+		if errors.As(err, &unsupported) && f.Type == unsupported.Type {
+			return fmt.Errorf(`field %s of %T cannot be JSON; remove it, or tag it json:"-"`, f.Name, value)
+		}
+	}
+	return err
 }
 
 // loss has its path from the inside out. The keys of maps are data, so they are no part of it.

@@ -208,6 +208,8 @@ def test_an_item_that_has_moved_gets_no_other_items_values():
         (timedelta, "5000000000"),
         (timedelta, "1767225600"),
         (list[datetime | str], "[1.5]"),
+        (dict[str, list[datetime]], '{"a":["2026-01-01T12:00:00Z", 7]}'),
+        (datetime, ' \n "7"'),
     ],
 )
 def test_a_number_is_not_guessed_to_be_a_time(kind, value):
@@ -228,6 +230,12 @@ def test_a_number_is_not_guessed_to_be_a_time(kind, value):
 )
 def test_a_number_whose_meaning_is_known_is_read(kind, value, gets):
     assert receive(model(data=kind), f'{{"data":{value}}}').payload.data == gets
+
+
+def test_a_guessed_time_is_found_under_any_spelling_of_its_name():
+    assert "is a number" in refusal(model(at=datetime), '{"\\u0061t" : 7}')
+    assert "is a number" in refusal(list[model(时间=datetime)], '[{"时间":7}]')
+    assert "is a number" in refusal(list[datetime], "[7]")
 
 
 @pytest.mark.skipif(TIER == "oldest", reason="the setting needs a newer pydantic")

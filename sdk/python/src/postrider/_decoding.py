@@ -54,9 +54,11 @@ class Decoder:
         raise RejectedError("undecodable", message)
 
     def from_json(self, value: bytes, *, framed: bool, is_secret: bool) -> object:
-        risks = self.shape.risks & (MEMBERS | TIMES | UNSET | (ENCRYPTED if MARKER in value else 0))
+        risks = self.shape.risks & (MEMBERS | UNSET | (ENCRYPTED if MARKER in value else 0))
         if self.shape.risks & NUMBERS and _may_have_fraction(value):
             risks |= NUMBERS
+        if self.shape.risks & TIMES and (not (odd := self.shape.odd_time) or b"\\u" in value or odd.search(value)):
+            risks |= TIMES
         try:
             if not risks:
                 return self._validate_json(value)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import json
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
@@ -62,6 +63,7 @@ class Shape:
     guesses: str = ""  # pydantic would guess the unit of a number, to make this kind of time.
     has_validator: bool = False  # The user's code sees the JSON first, and may rename its members.
     risks: int = 0  # pydantic alone could misread these, here or below.
+    odd_time: re.Pattern[bytes] | None = None  # At the root, it finds where a time may be a number.
 
     @property
     def has_no_fields(self) -> bool:
@@ -95,7 +97,15 @@ def shape_of(schema: Schema) -> Shape:
     while rising := [(shape, inner) for shape, inner in edges if inner.risks & ~shape.risks]:
         for shape, inner in rising:
             shape.risks |= inner.risks
+    if not _holds_times(root):
+        names = {name for shape in shapes for name, inner in shape.members.items() if _holds_times(inner)}
+        quoted = "|".join(re.escape(json.dumps(name, ensure_ascii=False)[1:]) for name in names)
+        root.odd_time = re.compile(rf'"(?:{quoted})\s*:(?!\s*(?:"\d{{4}}-|"\d\d:|"-?P|null))'.encode())
     return root
+
+
+def _holds_times(shape: Shape, outer: tuple[Shape, ...] = ()) -> bool:
+    return shape not in outer and bool(shape.guesses or (shape.items and _holds_times(shape.items, (*outer, shape))))
 
 
 class _Builder:
