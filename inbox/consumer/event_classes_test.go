@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"cmp"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"math/big"
@@ -191,7 +192,9 @@ func TestDecode_MakesUpNoNumber(t *testing.T) {
 		refuses[generic[big.Int]](t, "absent or null", absent)
 		refuses[generic[baseEvent]](t, "absent or null", absent)
 		decodes(t, generic[*baseEvent]{}, absent)
+		refuses[generic[json.Number]](t, "absent or null", absent)
 		decodes(t, generic[Base]{}, absent)
+		decodes(t, generic[sql.NullInt64]{}, absent)
 	}
 	refuses[generic[[]int]](t, "an item is null", `{"data":[1,null]}`)
 	refuses[map[string]amount](t, "an item is null", `{"TEA":null}`)

@@ -59,7 +59,7 @@ func newShape(t reflect.Type, begun map[reflect.Type]*shape) *shape {
 	s := &shape{name: t.String(), isOpen: t.Kind() == reflect.Interface, isRaw: t == reflect.TypeFor[json.RawMessage](),
 		isCustom: reflect.PointerTo(t).Implements(unmarshaler)}
 	begun[t] = s
-	s.isNumber = t.Kind() >= reflect.Int && t.Kind() <= reflect.Float64 || s.isCustom && writesZero(t)
+	s.isNumber = t.Kind() >= reflect.Int && t.Kind() <= reflect.Float64 || (s.isCustom || t == reflect.TypeFor[json.Number]()) && writesZero(t)
 	switch t.Kind() {
 	case reflect.Struct:
 		s.addFields(t, begun)
@@ -92,7 +92,8 @@ func (s *shape) addFields(t reflect.Type, begun map[reflect.Type]*shape) {
 		inner := newShape(f.Type, begun)
 		isNeeded := inner.isNumber && !f.Optional
 		s.fields = append(s.fields, shapeField{f.JSON, inner, isNeeded})
-		s.requires, s.isNumber = s.requires || !f.Optional, s.isNumber || isNeeded && !s.isCustom
+		s.requires = s.requires || !f.Optional
+		s.isNumber = s.isNumber || isNeeded && !s.isCustom && t.PkgPath() != "database/sql" // Its types say that they are null.
 		if s.fault == "" && inner.fault != "" {
 			s.fault = "field " + f.Name + ": " + inner.fault
 		}

@@ -182,6 +182,18 @@ def test_a_generated_field_that_pydantic_would_leave_out_is_refused():
         _as_json(holding(Line, line())[1])
 
 
+def test_a_serializer_that_a_plain_dataclass_would_ignore_is_refused():
+    @dataclass
+    class Scanned:
+        image: pydantic.Base64Bytes
+
+    with pytest.raises(TypeError, match=r"payload\.image has a serializer.*pydantic\.dataclasses"):
+        _as_json(Scanned(b"abcd"))
+    advised = pydantic.dataclasses.dataclass(Scanned)
+    for kind, written in (holding(Scanned, Scanned(b"abcd")), (advised, advised(b"YWJjZA=="))):
+        assert receive(kind, _as_json(written)).payload == written
+
+
 def test_a_field_with_init_false_keeps_its_default_only_if_it_is_absent():
     assert receive(Line, '{"sku":"TEA","price":1}').payload.doubled == 2
     assert str(receive(Line, '{"sku":"TEA","price":1,"doubled":99999999999999.99}').payload.doubled).endswith(".99")
@@ -242,6 +254,8 @@ def test_a_guessed_time_is_found_under_any_spelling_of_its_name():
 def test_a_model_can_name_the_unit_of_its_times():
     kind = model(config={"val_temporal_unit": "milliseconds"}, at=datetime)
     assert receive(kind, '{"at":86400000}').payload.at == datetime(1970, 1, 2, tzinfo=UTC)
+    kind = model(config={"val_temporal_unit": "seconds"}, took=timedelta)
+    assert receive(kind, '{"took":5}').payload.took == timedelta(seconds=5)
 
 
 @on()

@@ -227,7 +227,8 @@ def _guesses_unit(place: _Place) -> bool:
     kind, config = place.schema["type"], place.config
     if kind not in ("datetime", "date", "time", "timedelta") or place.has_validator or place.has_serializer:
         return False
-    if kind in ("datetime", "date") and config.get("val_temporal_unit", "infer") != "infer":
+    unit = config.get("val_temporal_unit", "infer")
+    if unit == "seconds" or (unit != "infer" and kind in ("datetime", "date")):
         return False
     return config.get("ser_json_temporal") != "seconds" and (kind, config.get("ser_json_timedelta")) != _IN_SECONDS
 

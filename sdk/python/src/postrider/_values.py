@@ -2,18 +2,20 @@
 
 import dataclasses
 import math
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from datetime import date, datetime
 from decimal import Decimal
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, get_type_hints
 from uuid import UUID
 
 import sqlalchemy
-from pydantic import BaseModel, PlainSerializer, RootModel, WrapSerializer
+from pydantic import BaseModel, PlainSerializer, PydanticUserError, RootModel, TypeAdapter, WrapSerializer
 
 _SAFE = frozenset((str, int, bool, type(None), Decimal, UUID, datetime, date))
+_SERIALIZES = re.compile(r"(Plain|Wrap)Serializer\(|Encoded(Bytes|Str)\(")
 
 
 class Finding(NamedTuple):
@@ -43,6 +45,7 @@ class _Class(NamedTuple):
     has_serializer: bool
     is_row: bool
     has_plain_class: bool  # It or a base is no dataclass, and has a constructor that may set attributes.
+    annotated: list[tuple[str, TypeAdapter[Any]]]
 
 
 @lru_cache(maxsize=1024)
@@ -66,7 +69,16 @@ def _describe(cls: Any) -> _Class | None:  # noqa: ANN401 - It is any class.
     has_serializer = bool(decorators and decorators.model_serializers)
     is_row, bases = hasattr(cls, "__mapper__"), map(vars, () if issubclass(cls, BaseModel) else cls.__mro__[:-1])
     has_plain_class = any("__init__" in base and "__dataclass_fields__" not in base for base in bases)
-    return _Class(frozenset(fields) - excluded, excluded, serialized, config, has_serializer, is_row, has_plain_class)
+    written, annotated = frozenset(fields) - excluded, [] if decorators else _annotated(cls)
+    return _Class(written, excluded, serialized, config, has_serializer, is_row, has_plain_class, annotated)
+
+
+def _annotated(cls: type) -> list[tuple[str, TypeAdapter[Any]]]:
+    """A handler obeys the annotations of a plain dataclass, as in Base64Bytes. Only inside a model does a writer."""
+    with suppress(NameError, PydanticUserError):
+        hints = get_type_hints(cls, include_extras=True)
+        return [(name, TypeAdapter(hint)) for name, hint in hints.items() if _SERIALIZES.search(repr(hint))]
+    return []
 
 
 def findings(value: object, dump: object, config: Mapping[str, Any] | None) -> Iterator[Finding]:
@@ -92,6 +104,10 @@ def _in_object(value: object, dump: dict[Any, Any], config: Mapping[str, Any] | 
         value = cls = config = None
     elif cls:
         config = config if cls.config is None else cls.config
+        for name, adapter in cls.annotated:
+            if name in dump and dump[name] != adapter.dump_python(getattr(value, name), warnings=False):
+                reason = "has a serializer that is ignored in a plain dataclass; use pydantic.dataclasses.dataclass"
+                yield Finding(f".{name}", Lost(reason), None)
         if len(dump) < len(cls.written) or not dump or cls.is_row or cls.has_plain_class:
             yield from _missing(value, dump, cls)
     for name, dumped in dump.items():
@@ -126,7 +142,9 @@ def _missing(value: object, dump: dict[Any, Any], cls: _Class) -> Iterator[Findi
     elif not dump or cls.has_plain_class:
         for each in sorted(held.keys() - cls.excluded - cls.written):
             if not each.startswith("_") and not hasattr(getattr(type(value), each, None), "__get__"):
-                yield Finding(f".{each}", Lost(f"is no field of {name}, and would be left out; use @dataclass"), None)
+                yield Finding(
+                    f".{each}", Lost(f"is no field of {name}, and would be left out; declare it as one"), None
+                )
 
 
 def _not_derived(value: Any, dump: dict[Any, Any]) -> str:  # noqa: ANN401 - It is any dataclass.

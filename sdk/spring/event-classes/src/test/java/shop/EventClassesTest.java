@@ -54,6 +54,7 @@ class EventClassesTest {
         return Stream.of(KotlinEventsKt.samples().stream(),
                 Stream.of(paid, new JavaEvents.Placed("1", 1999), new JavaEvents.ShowsItsBase(), new JavaEvents.Flat(),
                         new JavaEvents.GiftData("1", true), new JavaEvents.NamedGift().gift(), new JavaEvents.Derived(),
+                        new JavaEvents.Open().put("coupon", "c"), new JavaEvents.Logged(),
                         new JavaEvents.TwiceNamedGift().gift(), JavaEvents.BuiltChild.builder().count(7).build()),
                 BOOT_4 ? Stream.of() : Stream.of(Built.builder().no("1").cents(7).build(),
                         BuiltByJackson.builder().no("1").count(0).build(), new JavaEvents.SnakeCase("1")))
@@ -75,6 +76,8 @@ class EventClassesTest {
                 arguments(JavaEvents.WithGifts.class, "GiftCard.isGift"),
                 arguments(JavaEvents.RenamedId.class, "RenamedId.id is written as eventId"),
                 arguments(JavaEvents.ReadOnlyId.class, "ReadOnlyId.id"),
+                arguments(JavaEvents.Audited.class, "Audited.createdAt"),
+                arguments(JavaEvents.BuiltWithId.class, BOOT_4 ? "JsonDeserialize" : "as @Builder.Default"),
                 arguments(JavaEvents.PaidUntagged.class, "Untagged is abstract"),
                 arguments(Untagged.class, "Untagged is abstract")), !BOOT_4 ? Stream.of() : Stream.of(
                 arguments(Built.class, "Built cannot be constructed"),
@@ -109,6 +112,7 @@ class EventClassesTest {
                 }
             }
             assertThat(send(service, BuiltByJackson.builder().no("1").build())).asString().contains("no=1");
+            assertThat(send(service, new kotlin.ranges.IntRange(1, 2))).asString().contains("1", "2");
         }
     }
 

@@ -1,6 +1,8 @@
 package shop;
 
 import com.fasterxml.jackson.annotation.JacksonAnnotationsInside;
+import com.fasterxml.jackson.annotation.JsonAnyGetter;
+import com.fasterxml.jackson.annotation.JsonAnySetter;
 import com.fasterxml.jackson.annotation.JsonCreator;
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonProperty;
@@ -14,9 +16,12 @@ import com.fasterxml.jackson.databind.annotation.JsonSerialize;
 import com.fasterxml.jackson.databind.ser.std.NullSerializer;
 import java.lang.annotation.Retention;
 import java.lang.annotation.RetentionPolicy;
+import java.time.DayOfWeek;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import lombok.AllArgsConstructor;
@@ -27,6 +32,8 @@ import lombok.NoArgsConstructor;
 import lombok.Value;
 import lombok.experimental.SuperBuilder;
 import lombok.extern.jackson.Jacksonized;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** Event classes as services write them. Their annotations of databind are those of Jackson 2. */
 public final class JavaEvents {
@@ -138,6 +145,47 @@ public final class JavaEvents {
     public static class BuiltByJackson {
         String no;
         @Builder.Default int count = 1;
+        String type = "OrderPlaced";
+        int version = 1;
+        DayOfWeek day = DayOfWeek.MONDAY;
+    }
+
+    @Value
+    @Builder
+    @Jacksonized
+    public static class BuiltWithId {
+        String no;
+        String id = UUID.randomUUID().toString();
+    }
+
+    @Data
+    @JsonIgnoreProperties(value = "createdAt", allowGetters = true)
+    public static class Audited {
+        private Instant createdAt = Instant.now();
+    }
+
+    public static class Logging {
+        protected final Logger log = LoggerFactory.getLogger(getClass());
+    }
+
+    public static class Open extends Logging {
+        public String no = "1";
+        private final Map<String, Object> extra = new HashMap<>();
+
+        @JsonAnyGetter
+        public Map<String, Object> any() {
+            return extra;
+        }
+
+        @JsonAnySetter
+        public Open put(String name, Object value) {
+            extra.put(name, value);
+            return this;
+        }
+    }
+
+    public static class Logged extends Logging {
+        public String no = "1";
     }
 
     @Getter

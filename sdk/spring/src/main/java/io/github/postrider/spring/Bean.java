@@ -1,18 +1,26 @@
 package io.github.postrider.spring;
 
+import com.fasterxml.jackson.annotation.JsonAnyGetter;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonUnwrapped;
 import io.github.postrider.spring.Layout.Primitive;
 import io.github.postrider.spring.Layout.Property;
+import java.io.IOException;
 import java.lang.annotation.Annotation;
+import java.lang.reflect.AnnotatedElement;
 import java.lang.reflect.Field;
 import java.lang.reflect.Member;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.util.Arrays;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
+import org.springframework.asm.ClassReader;
+import org.springframework.asm.ClassVisitor;
+import org.springframework.asm.FieldVisitor;
+import org.springframework.asm.SpringAsmInfo;
 import org.springframework.beans.BeanUtils;
 import org.springframework.core.KotlinDetector;
 import org.springframework.core.MethodParameter;
@@ -44,19 +52,48 @@ record Bean(Class<?> type, Class<?> made, boolean canConstruct, Map<String, Memb
                 continue;
             }
             for (var member : written.entrySet()) {
-                if (read.containsKey(member.getKey()) || id != null && id.property().equals(member.getKey())) {
+                if (read.containsKey(member.getKey()) || id != null && id.property().equals(member.getKey())
+                        || ((AnnotatedElement) member.getValue()).isAnnotationPresent(JsonAnyGetter.class)) {
                     continue;
                 }
                 // A getter with another name may be derived. If nothing can fill a final field of its type, it is not.
-                if (Beans.names(member.getValue().getName(), field) || !isRead && Modifier.isFinal(field.getModifiers())
-                        && member.getValue() instanceof Method getter && getter.getReturnType() == field.getType()) {
-                    return ("%s.%s is written as %3$s, but not read; mark the field or its constructor parameter "
-                            + "@JsonProperty(\"%3$s\"), or make it transient")
-                            .formatted(type.getSimpleName(), field.getName(), member.getKey());
+                if ((Beans.names(member.getValue().getName(), field) || !isRead && isFinal(field)
+                        && member.getValue() instanceof Method getter && getter.getReturnType() == field.getType())
+                        && !isConstant(field)) {
+                    return "%s.%s is written as %s, but not read; %s".formatted(type.getSimpleName(), field.getName(),
+                            member.getKey(), remedy(member.getKey()));
                 }
             }
         }
         return null;
+    }
+
+    private String remedy(String member) {
+        return (made != type ? "give the builder that name, as @Builder.Default and @SuperBuilder do"
+                : "mark the field @JsonProperty(\"" + member + "\"), without READ_ONLY or allowGetters")
+                + ", or mark it @JsonIgnore if it is no part of the event";
+    }
+
+    private static boolean isFinal(Field field) {
+        return Modifier.isFinal(field.getModifiers());
+    }
+
+    /** Only the class file tells a literal, such as a version, from a generated id. */
+    private static boolean isConstant(Field field) {
+        var found = new AtomicBoolean(field.getType().isEnum());
+        Class<?> owner = field.getDeclaringClass();
+        try (var file = owner.getResourceAsStream(ClassUtils.getClassFileName(owner))) {
+            new ClassReader(file).accept(new ClassVisitor(SpringAsmInfo.ASM_VERSION) {
+                @Override
+                public FieldVisitor visitField(int access, String name, String kind, String generic, Object literal) {
+                    found.compareAndSet(false, literal != null && name.equals(field.getName()));
+                    return null;
+                }
+            }, ClassReader.SKIP_CODE);
+        } catch (IOException e) {
+            return false;
+        }
+        return isFinal(field) && found.get();
     }
 
     private boolean belongsTo(Property property, Field field) {
@@ -68,9 +105,10 @@ record Bean(Class<?> type, Class<?> made, boolean canConstruct, Map<String, Memb
     /** NON_NULL does not make a primitive optional, because it never leaves one out. */
     Primitive primitive(Property property) {
         Field field = Beans.dataFields(type).stream().filter(it -> belongsTo(property, it)).findFirst().orElse(null);
-        boolean isOptional = property.raw() == boolean.class || omitsZero
-                || leavesOutZero(Beans.find(type, JsonInclude.class)) || field != null
-                && Beans.annotations(field).anyMatch(it -> Nullability.marks(it) || leavesOutZero(it));
+        boolean isIgnored = field == null && Beans.has(type, property.name());
+        boolean isOptional = property.raw() == boolean.class || omitsZero || isIgnored
+                || leavesOutZero(Beans.find(type, JsonInclude.class)) || field != null && Beans.annotations(field)
+                        .anyMatch(it -> Nullability.marks(it) || leavesOutZero(it) || Beans.isWriteOnly(it));
         return new Primitive(property, isOptional, field != null && hasDefault(field));
     }
 

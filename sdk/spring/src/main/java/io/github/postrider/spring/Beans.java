@@ -51,13 +51,17 @@ final class Beans {
         }
         List<Field> fields = dataFields(type);
         Predicate<Class<?>> isWritten = owner -> written.stream().anyMatch(it -> it.getDeclaringClass() == owner
-                || owner.getName().startsWith("java.")
+                || owner.getName().matches("(java|kotlin)\\..*")
                 || fields.stream().anyMatch(field -> field.getDeclaringClass() == owner && names(it.getName(), field)));
-        return fields.stream().filter(field -> !isWritten.test(field.getDeclaringClass()) && annotations(field)
-                        .noneMatch(it -> it instanceof JsonProperty p && p.access() == JsonProperty.Access.WRITE_ONLY))
+        return fields.stream().filter(field -> !isWritten.test(field.getDeclaringClass())
+                        && annotations(field).noneMatch(Beans::isWriteOnly))
                 .findFirst().map(field -> "would be written " + (written.isEmpty() ? "as {}, " : "")
                         + "without its field " + field.getName()
                         + "; use a record or add getters, or mark the field @JsonIgnore").orElse(null);
+    }
+
+    static boolean isWriteOnly(Annotation annotation) {
+        return annotation instanceof JsonProperty property && property.access() == JsonProperty.Access.WRITE_ONLY;
     }
 
     static boolean hasTypeId(Class<?> type) {
@@ -128,8 +132,9 @@ final class Beans {
                 && (field.getModifiers() & (Modifier.STATIC | Modifier.TRANSIENT)) == 0
                 && !isLock(field.getType()) && !(field.getType() == Object.class && field.getName().matches(
                         "(?i).*(lock|mutex|monitor)"))
+                && !field.getType().getName().matches(".*\\.(slf4j|logging)\\..*Log(ger)?")
                 && find(field.getType(), JsonIgnoreType.class) == null
-                && (ignored == null || !List.of(ignored.value()).contains(field.getName()))
+                && (ignored == null || ignored.allowGetters() || !List.of(ignored.value()).contains(field.getName()))
                 && annotations(field).noneMatch(it ->
                         it instanceof JsonIgnore ignore && ignore.value() || it instanceof JsonBackReference));
         return fields;

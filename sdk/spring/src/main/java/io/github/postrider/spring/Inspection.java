@@ -105,7 +105,7 @@ final class Inspection {
             if (matters(value) || Scalars.isDoubtful(property.raw(), value)) {
                 String inner = path + "." + property.name();
                 requirePlain(value, inner);
-                if (property.type() != null && !(property.hasPattern() && value instanceof String)) {
+                if (property.type() != null && !Scalars.isDeclared(property.format(), property.raw(), value)) {
                     visit(property.type(), value, inner, false);
                 }
             }
@@ -141,7 +141,8 @@ final class Inspection {
             for (Property property : absent) {
                 // Jackson names the property of a field isActive after its getter, and so without "is".
                 String own = spelling(property.name());
-                if (own.equals(spelling) || (("is" + own).equals(spelling) && Beans.has(bean.type(), member))) {
+                if (own.equals(spelling) || (("is" + own).equals(spelling) && Beans.has(bean.type(), member))
+                        || (own.equals("is" + spelling) && object.get(member) instanceof Boolean)) {
                     throw Failure.undecodable(path + "." + property.name() + " would stay empty, because the payload "
                             + "spells it " + Delivery.printable(member.substring(0, Math.min(member.length(), 64)))
                             + "; add @JsonAlias, or override spring.jackson.property-naming-strategy with @JsonNaming");

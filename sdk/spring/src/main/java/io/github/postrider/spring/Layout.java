@@ -28,18 +28,18 @@ record Layout(Kind kind, Class<?> type, Map<String, Property> properties, List<P
     enum Kind { BEAN, LIST, MAP, ANY, SUBTYPES, VALUE, OTHER }
 
     /** Its type is null if an annotation changes how it is read. The member is a field, a setter or a constructor. */
-    record Property(String name, List<String> aliases, Type type, Class<?> raw, Member member, boolean hasPattern) {
+    record Property(String name, List<String> aliases, Type type, Class<?> raw, Member member, JsonFormat format) {
         static Property of(String name, List<String> aliases, Type type, Class<?> raw, Member member,
                 Function<Class<? extends Annotation>, Annotation> annotations) {
             var format = (JsonFormat) annotations.apply(JsonFormat.class);
             boolean isPlain = Stream.of(JsonIgnoreProperties.class, JsonIncludeProperties.class, JsonTypeInfo.class)
-                    .allMatch(it -> annotations.apply(it) == null) && (format == null || isText(format));
-            return new Property(name, aliases, isPlain ? type : null, raw, member, format != null);
+                    .allMatch(it -> annotations.apply(it) == null) && (format == null || isChecked(format, raw));
+            return new Property(name, aliases, isPlain ? type : null, raw, member, format);
         }
 
-        private static boolean isText(JsonFormat format) {
-            return format.with().length + format.without().length == 0
-                    && (format.shape() == JsonFormat.Shape.ANY || format.shape() == JsonFormat.Shape.STRING);
+        private static boolean isChecked(JsonFormat format, Class<?> raw) {
+            return format.with().length + format.without().length == 0 && (Scalars.isInSeconds(raw)
+                    || format.shape() == JsonFormat.Shape.ANY || format.shape() == JsonFormat.Shape.STRING);
         }
     }
 

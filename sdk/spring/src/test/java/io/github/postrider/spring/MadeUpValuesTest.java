@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import com.fasterxml.jackson.annotation.JsonAlias;
 import com.fasterxml.jackson.annotation.JsonCreator;
 import com.fasterxml.jackson.annotation.JsonFormat;
+import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.annotation.JsonValue;
@@ -56,7 +57,14 @@ class MadeUpValuesTest {
             Duration took, LocalDate day, @JsonFormat(pattern = "yyyyMMdd") LocalDate compact,
             @JsonFormat(shape = JsonFormat.Shape.NUMBER) Duration seconds, Year year, Status status, Coded coded,
             Legacy legacy, Parsed parsed, Byte small, Boolean flag, Integer count, BigDecimal total, String text,
-            Map<String, Object> extra) {}
+            Map<String, Object> extra, @JsonFormat(shape = JsonFormat.Shape.NUMBER_INT) Instant whole,
+            @JsonFormat(shape = JsonFormat.Shape.NUMBER) Instant numeric, @JsonFormat(pattern = "MILLIS") Duration unit,
+            @JsonFormat(shape = JsonFormat.Shape.NUMBER_INT) Duration lasted,
+            @JsonFormat(shape = JsonFormat.Shape.NUMBER,
+                    without = JsonFormat.Feature.READ_DATE_TIMESTAMPS_AS_NANOSECONDS) Instant millis) {}
+
+    record Gift(String no, boolean isGift, @JsonIgnore int cache,
+            @JsonProperty(access = JsonProperty.Access.WRITE_ONLY) int pin) {}
 
     @JsonInclude(JsonInclude.Include.NON_NULL)
     record Paid(String no, @JsonAlias("sum") long cents, boolean gift, List<String> tags, int[] parts) {}
@@ -90,7 +98,8 @@ class MadeUpValuesTest {
     @CsvSource(delimiter = '|', quoteCharacter = '`', value = {
         "at|1767225600000", "at|'1767225600000'", "at|86400000", "zoned|1767225600000", "maybe|1767225600000",
         "times|[1767225600000]", "date|1767225600", "took|5000000000", "took|1.5", "day|20270108", "compact|20270108",
-        "status|0", "status|'1'", "small|200", "flag|2", "flag|''", "count|''", "total|' '"})
+        "status|0", "status|'1'", "small|200", "flag|2", "flag|''", "count|''", "total|' '", "count|'null'",
+        "whole|1767225600123", "numeric|1767225600123", "lasted|5000"})
     void refusesToGuess(String field, String value) {
         assertThatThrownBy(() -> read(context, Values.class, "{'" + field + "':" + value + "}"))
                 .isInstanceOf(Failure.class).hasMessageStartingWith("payload." + field + " is a");
@@ -101,6 +110,7 @@ class MadeUpValuesTest {
         "at|1767225600|2026-01-01T00:00:00Z", "at|1767225600.5|2026-01-01T00:00:00.500Z", "date|1767225600000|2026",
         "day|20826|2027-01-08", "compact|'20270108'|2027-01-08", "seconds|5|PT5S", "year|2027|2027", "coded|0|PAID",
         "legacy|'0'|NEW", "parsed|0|NEW", "small|-128|-128", "flag|1|true", "count|'7'|7", "text|1.10|1.10",
+        "numeric|86400|1970-01-02", "unit|1500|PT1.5S", "millis|1767225600123|2026-01-01T00:00:00.123Z",
         "extra|{'id':1876543210987654321}|1876543210987654321"})
     void readsWhatHasOneMeaning(String field, String value, String text) throws Exception {
         assertThat(read(context, Values.class, "{'" + field + "':" + value + "}")).extracting(field).asString()
@@ -121,6 +131,12 @@ class MadeUpValuesTest {
     }
 
     @Test
+    void aFlagThatLombokHasRenamedIsNotTakenForAbsent() throws Exception {
+        assertThatThrownBy(() -> read(context, Gift.class, "{'no':'1','gift':true}")).hasMessageContaining("spells it");
+        assertThat(read(context, Gift.class, "{'no':'1','gift':'tea'}")).isEqualTo(new Gift("1", false, 0, 0));
+    }
+
+    @Test
     void aNestedObjectMayHaveNoneOfItsFields() throws Exception {
         assertThat(read(context, Order.class, "{'customer':'ada','metadata':{'channel':'web'}}"))
                 .isEqualTo(new Order("ada", new Metadata(null)));
@@ -131,8 +147,8 @@ class MadeUpValuesTest {
         String time = Libraries.BOOT_4 ? "spring.jackson.datatype.datetime." : "spring.jackson.deserialization.";
         String enums = Libraries.BOOT_4 ? "spring.jackson.datatype.enum." : "spring.jackson.serialization.";
         try (var other = Service.run(false, List.of(), List.of("spring.jackson.default-property-inclusion=non_default",
-                "spring.jackson.deserialization.fail-on-unknown-properties=true", enums + "write-enums-using-index=true",
-                time + "read-date-timestamps-as-nanoseconds=false"))) {
+                "spring.jackson.deserialization.fail-on-unknown-properties=true",
+                enums + "write-enums-using-index=true", time + "read-date-timestamps-as-nanoseconds=false"))) {
             assertThat(read(other, Paid.class, "{'no':'1','coupon':'c'}")).hasFieldOrPropertyWithValue("cents", 0L);
             assertThat(read(other, Values.class, "{'at':86400000,'took':5000,'status':1}"))
                     .extracting("at", "took", "status")
