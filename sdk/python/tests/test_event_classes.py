@@ -166,7 +166,7 @@ CLASSES = {
     "a duration in seconds": holding(timedelta, timedelta(seconds=5), ser_json_timedelta="float"),
     "a serializer for seconds": (Timed, Timed(took=timedelta(seconds=5), born=NOON)),
     "an annotation for seconds": holding(
-        Annotated[datetime, PlainSerializer(datetime.timestamp)] | None, datetime(1972, 1, 1, tzinfo=UTC)
+        Annotated[datetime, PlainSerializer(lambda at: at.timestamp())] | None, datetime(1972, 1, 1, tzinfo=UTC)
     ),
     "a large integer in a dict": (dict, {"id": 1876543210987654321}),
 }
