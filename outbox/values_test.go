@@ -107,7 +107,7 @@ func TestEncode_LeavesAloneWhatLosesNothingOrIsHiddenOnPurpose(t *testing.T) {
 	lock.mu.Lock()
 	defer lock.mu.Unlock()
 	for want, body := range map[string]outbox.Typed{
-		`{"ID":"1"}`:                   hold(hiding{aggregate: aggregate{[]string{"x"}}, guarded: lock, ID: "1", cache: 1}),
+		`{"ID":"1"}`:                   hold(hiding{aggregate: aggregate{[]string{"x"}}, guarded: lock, unloaded: nil, ID: "1", cache: 1}),
 		`[{},{},{},{}]`:                hold([]any{struct{}{}, lock, &sync.RWMutex{}, map[string]money{}}),
 		`null`:                         hold[*money](nil),
 		`7`:                            &holder[big.Int]{*big.NewInt(7)},
