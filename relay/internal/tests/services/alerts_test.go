@@ -34,7 +34,7 @@ func TestPrometheus_PagesForConsumersInTroubleAndOnlyThen(t *testing.T) {
 		{"an idle spell", f.idle},
 		{"a killed Python consumer", f.killPython},
 		{"a Spring dead letter", f.deadLetterInSpring},
-		{"a stopped Go consumer", f.loseGoOffset},
+		{"a Go consumer at a gap", f.loseGoOffset},
 		{"both forms of histogram", f.queryHistograms},
 		{"a mistyped group and first failures", f.makeMistakes},
 	} {
@@ -112,7 +112,7 @@ func (f *fleet) deadLetterInSpring() {
 	f.awaitResolved()
 }
 
-// loseGoOffset deletes records that the Go group has not read. That ends Run, while its service stays up.
+// loseGoOffset deletes records that the Go group has not read. Its partitions then wait, while its service stays up.
 func (f *fleet) loseGoOffset() {
 	f.stop(f.golang.replica)
 	f.load(partitions)
@@ -125,8 +125,7 @@ func (f *fleet) loseGoOffset() {
 	require.NoError(f.t, err)
 	require.NoError(f.t, deleted.Error())
 	f.launchReplica(f.golang)
-	stopped := f.golang.replica
-	stopped.awaitLog("the consumer has stopped")
+	f.golang.replica.awaitLog("the partition waits")
 	f.awaitAlert("InboxDown", f.golang.name)
 
 	// The relays see the delay too, which must not page again.
@@ -135,10 +134,8 @@ func (f *fleet) loseGoOffset() {
 	f.awaitSeries(fmt.Sprint(delay, " > ", maxDelay.Seconds()))
 	f.throughout(delayedWait, f.requireHistory)
 
-	require.NoError(f.t, f.admin.CommitAllOffsets(f.t.Context(), f.golang.name, start))
-	f.launchReplica(f.golang)
+	f.golang.postrider("inbox", "resume", "--group", f.golang.name, "--yes")
 	f.awaitSeries(delay + " == 0")
-	f.stop(stopped)
 	f.awaitResolved()
 	f.awaitPanels("Consumer working")
 }
