@@ -182,6 +182,20 @@ def test_a_generated_field_that_pydantic_would_leave_out_is_refused():
         _as_json(holding(Line, line())[1])
 
 
+def test_the_check_for_a_left_out_field_does_not_change_the_event():
+    @dataclass
+    class Charged:
+        fees: list[int]
+        is_charged: bool = field(init=False)
+
+        def __post_init__(self):
+            self.fees.append(5)
+            self.is_charged = True
+
+    charged = Charged([])
+    assert json.loads(_as_json(holding(Charged, charged)[1]))["data"]["fees"] == charged.fees == [5]
+
+
 def test_a_serializer_that_a_plain_dataclass_would_ignore_is_refused():
     @dataclass
     class Scanned:

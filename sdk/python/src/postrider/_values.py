@@ -5,6 +5,7 @@ import math
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from copy import deepcopy
 from datetime import date, datetime
 from decimal import Decimal
 from functools import lru_cache
@@ -151,7 +152,8 @@ def _not_derived(value: Any, dump: dict[Any, Any]) -> str:  # noqa: ANN401 - It 
     """Returns a field that is left out, and for which a reader's __post_init__ would find another value."""
     names = [f.name for f in dataclasses.fields(value) if not f.init and f.compare and f.name not in dump]
     with suppress(ValueError, TypeError):  # It has an InitVar.
-        again = dataclasses.replace(value) if names else value
+        # __post_init__ runs again, and must not change the caller's lists.
+        again = dataclasses.replace(deepcopy(value)) if names else value
         return next((name for name in names if getattr(again, name, None) != getattr(value, name, None)), "")
     return ""
 
