@@ -61,6 +61,8 @@ type (
 	amount        struct{ cents int64 } // a value object that reads and writes itself, as a decimal does
 	writtenAmount struct{ cents int64 } // It only writes itself.
 	status        int
+	masked        struct{ Number string }
+	generated     struct{ Number string }
 	defaulted     struct{ Currency string }
 
 	method interface{ isMethod() }
@@ -99,6 +101,8 @@ func (a *amount) UnmarshalJSON(text []byte) error    { return json.Unmarshal(tex
 func (a writtenAmount) MarshalJSON() ([]byte, error) { return json.Marshal(a.cents) }
 func (s status) MarshalText() ([]byte, error)        { return []byte(strings.Repeat("s", int(s))), nil }
 func (s *status) UnmarshalText(text []byte) error    { *s = status(len(text)); return nil }
+func (*masked) MarshalJSON() ([]byte, error)         { return []byte(`{"Number":"***"}`), nil }
+func (g *generated) MarshalJSON() ([]byte, error)    { return json.Marshal(*g) }
 func (card) isMethod()                               {}
 
 func (d *defaulted) UnmarshalJSON(text []byte) error {
@@ -180,6 +184,23 @@ func TestEventTypes_ThatCannotReadWhatTheyWriteAreRefusedAtStart(t *testing.T) {
 		hiddenBase
 		other
 	}](t, "two fields named ID")
+}
+
+func TestEventTypes_ThatWouldSkipTheirOwnMethodAreNotWritten(t *testing.T) {
+	t.Parallel()
+	type Masked = masked
+	number := masked{"4242"}
+	for _, value := range []any{number, generic[masked]{number}, map[string]masked{"a": number}, struct{ Masked }{number}} {
+		if text, err := eventtype.Marshal(value); err == nil || !strings.Contains(err.Error(), "make it a pointer") {
+			t.Errorf("%T was written as %s, %v", value, text, err)
+		}
+	}
+	for _, value := range []any{&number, &generic[masked]{number}, []masked{number}} {
+		if text, err := eventtype.Marshal(value); err != nil || !strings.Contains(string(text), "***") {
+			t.Errorf("%T was written as %s, %v", value, text, err)
+		}
+	}
+	comesBack(t, generated{"4242"})
 }
 
 func TestDecode_MakesUpNoNumber(t *testing.T) {

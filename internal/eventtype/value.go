@@ -121,8 +121,8 @@ func isScalar(kind reflect.Kind) bool { return kind <= reflect.Complex128 }
 
 func (w *writing) findInFields(v reflect.Value) *loss {
 	switch isEmpty := len(w.Fields) == 0 && len(w.Hidden) > 0; {
-	case isEmpty && w.byPointer:
-		return &loss{in: v.Type(), reason: "writes itself only through a pointer, and would become {}; make it a pointer"}
+	case w.byPointer && (isEmpty || skipsMethod(v)):
+		return &loss{in: v.Type(), reason: "writes itself only through a pointer, so its method would be skipped; make it a pointer"}
 	case w.Mistake != "":
 		return &loss{in: v.Type(), reason: w.Mistake}
 	case isEmpty:
@@ -146,6 +146,18 @@ func (w *writing) findInFields(v reflect.Value) *loss {
 		}
 	}
 	return nil
+}
+
+// skipsMethod reports whether a struct is written otherwise than a pointer to it, which may have a method that masks a field.
+func skipsMethod(v reflect.Value) bool {
+	if embedded := writingOf(v.Type()).embedded; len(embedded) > 0 || !v.CanInterface() {
+		return slices.ContainsFunc(embedded, func(i int) bool { return v.Field(i).Kind() == reflect.Struct && skipsMethod(v.Field(i)) })
+	}
+	pointer := reflect.New(v.Type())
+	pointer.Elem().Set(v)
+	plain, _ := json.Marshal(v.Interface())
+	own, _ := json.Marshal(pointer.Interface())
+	return !bytes.Equal(plain, own)
 }
 
 // findInherited compares outputs, because reflection does not tell a type's own method from an embedded field's.

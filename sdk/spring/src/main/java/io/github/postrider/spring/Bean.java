@@ -9,13 +9,16 @@ import io.github.postrider.spring.Layout.Property;
 import java.io.IOException;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.AnnotatedElement;
+import java.lang.reflect.Executable;
 import java.lang.reflect.Field;
 import java.lang.reflect.Member;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.util.Arrays;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Predicate;
 import java.util.stream.Stream;
 import org.springframework.asm.ClassReader;
 import org.springframework.asm.ClassVisitor;
@@ -103,13 +106,22 @@ record Bean(Class<?> type, Class<?> made, boolean canConstruct, Map<String, Memb
     }
 
     /** NON_NULL does not make a primitive optional, because it never leaves one out. */
-    Primitive primitive(Property property) {
-        Field field = Beans.dataFields(type).stream().filter(it -> belongsTo(property, it)).findFirst().orElse(null);
+    Primitive primitive(Property property, List<Property> all) {
+        Field field = fieldOf(property);
         boolean isIgnored = field == null && Beans.has(type, property.name());
         boolean isOptional = property.raw() == boolean.class || omitsZero || isIgnored
                 || leavesOutZero(Beans.find(type, JsonInclude.class)) || field != null && Beans.annotations(field)
                         .anyMatch(it -> Nullability.marks(it) || leavesOutZero(it) || Beans.isWriteOnly(it));
-        return new Primitive(property, isOptional, field != null && hasDefault(field));
+        Predicate<Property> isParameter = it -> it.member() instanceof Executable && fieldOf(it) == null;
+        Predicate<Property> isAssigned = it -> it.member() instanceof Field f && !Modifier.isPublic(f.getModifiers());
+        Predicate<Property> other = isParameter.test(property) ? isAssigned
+                : isAssigned.test(property) ? isParameter : it -> false;
+        return new Primitive(property, isOptional, field != null && hasDefault(field),
+                all.stream().filter(other).filter(it -> it.raw().isPrimitive()).map(Property::name).toList());
+    }
+
+    private Field fieldOf(Property property) {
+        return Beans.dataFields(type).stream().filter(it -> belongsTo(property, it)).findFirst().orElse(null);
     }
 
     private static boolean leavesOutZero(Annotation annotation) {

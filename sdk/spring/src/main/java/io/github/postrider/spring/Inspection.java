@@ -119,7 +119,13 @@ final class Inspection {
                         + "; correct their names, or mark them @Nullable if all may be absent");
             }
         }
-        empty.forEach(it -> allows(it, true, path));
+        for (Primitive it : empty) {
+            if (!it.others().isEmpty() && it.others().stream().allMatch(name -> object.get(name) != null)) {
+                allowsAbsent = true;
+            } else {
+                allows(it, true, path);
+            }
+        }
     }
 
     /** A null replaces an initial value with 0. */

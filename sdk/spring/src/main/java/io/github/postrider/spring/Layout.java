@@ -43,8 +43,12 @@ record Layout(Kind kind, Class<?> type, Map<String, Property> properties, List<P
         }
     }
 
-    /** A property to which Jackson gives 0 or false for want of a value. */
-    record Primitive(Property property, boolean isOptional, boolean hasDefault) {}
+    /**
+     * A property to which Jackson gives 0 or false for want of a value.
+     *
+     * @param others the members that together give it its value, if the constructor has names of its own
+     */
+    record Primitive(Property property, boolean isOptional, boolean hasDefault, List<String> others) {}
 
     /** The id of a concrete class that is asked about for itself, although it has subtypes. */
     static final String ITSELF = "\0";
@@ -55,7 +59,8 @@ record Layout(Kind kind, Class<?> type, Map<String, Property> properties, List<P
             byName.put(property.name(), property);
             property.aliases().forEach(alias -> byName.putIfAbsent(alias, property));
         }
-        var primitives = properties.stream().filter(it -> it.raw().isPrimitive()).map(bean::primitive).toList();
+        var primitives = properties.stream().filter(it -> it.raw().isPrimitive())
+                .map(it -> bean.primitive(it, properties)).toList();
         return new Layout(Kind.BEAN, bean.type(), byName, primitives, null, null, bean.fault(byName));
     }
 

@@ -80,6 +80,19 @@ class MadeUpValuesTest {
         }
     }
 
+    static class Renamed {
+        private final int qty;
+
+        @JsonCreator
+        Renamed(@JsonProperty("no") String no, @JsonProperty("quantity") int quantity) {
+            qty = quantity;
+        }
+
+        public int getQty() {
+            return qty;
+        }
+    }
+
     record Metadata(String coupon) {}
 
     record Order(String customer, Metadata metadata) {}
@@ -128,6 +141,15 @@ class MadeUpValuesTest {
         assertThat(read(context, Paid.class, "{'cents':1,'gift':null}")).hasFieldOrPropertyWithValue("gift", false);
         assertThat(read(context, Sparse.class, "{'no':'1'}")).isEqualTo(new Sparse("1", 0));
         assertThat(read(context, Retried.class, "{'no':'1'}")).hasFieldOrPropertyWithValue("limit", 3);
+    }
+
+    @Test
+    void aConstructorMayNameANumberOtherwiseThanItsField() throws Exception {
+        assertThat(read(context, Renamed.class, "{'no':'1','qty':3}")).hasFieldOrPropertyWithValue("qty", 3);
+        assertThat(read(context, Renamed.class, "{'no':'1','quantity':3}")).hasFieldOrPropertyWithValue("qty", 3);
+        for (String value : List.of("{'no':'1'}", "{'qty':null}", "{'quantity':3,'qty':null}")) {
+            assertThatThrownBy(() -> read(context, Renamed.class, value)).hasMessageContaining("absent or null");
+        }
     }
 
     @Test
