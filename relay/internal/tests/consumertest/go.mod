@@ -7,8 +7,8 @@ require (
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
-	github.com/postrider/postrider v0.0.0-20270110021331-72bc8858fdb0
-	github.com/postrider/postrider/payload v0.0.0-20270110021333-a07158aa7ff4
+	github.com/postrider/postrider v0.0.0-20270110040621-685a6f04d025
+	github.com/postrider/postrider/payload v0.0.0-20270110040623-d83fda292c8f
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
