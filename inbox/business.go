@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/pgerror"
-	"github.com/postrider/postrider/internal/sqlitebusy"
+	"github.com/postrider/postrider/internal/base/pgerror"
+	"github.com/postrider/postrider/internal/base/sqlitebusy"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/replaytime"
+	"github.com/postrider/postrider/internal/base/replaytime"
 )
 
 // errNoDay continues "it ...".

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/diagnosis"
-	"github.com/postrider/postrider/internal/pgerror"
-	"github.com/postrider/postrider/internal/sqlitebusy"
+	"github.com/postrider/postrider/internal/base/diagnosis"
+	"github.com/postrider/postrider/internal/base/pgerror"
+	"github.com/postrider/postrider/internal/base/sqlitebusy"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/cascade"
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
+	"github.com/postrider/postrider/internal/inbox/cascade"
 )
 
 // PruneOptions say how old a note is when it goes, and at what pace.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/pgerror"
+	"github.com/postrider/postrider/internal/base/pgerror"
 	"github.com/postrider/postrider/outbox"
 )
 

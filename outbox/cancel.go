@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/pgerror"
-	"github.com/postrider/postrider/internal/sqlitebusy"
+	"github.com/postrider/postrider/internal/base/pgerror"
+	"github.com/postrider/postrider/internal/base/sqlitebusy"
 )
 
 // ErrCannotCancel is what errors.Is finds in an error of Cancel when the table or the relay's mode cannot keep a canceled

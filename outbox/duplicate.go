@@ -3,7 +3,7 @@ package outbox
 import (
 	"strings"
 
-	"github.com/postrider/postrider/internal/pgerror"
+	"github.com/postrider/postrider/internal/base/pgerror"
 )
 
 // duplicate turns a driver's error into a *DuplicateError when it says that one of the rows has an

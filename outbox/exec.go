@@ -6,9 +6,9 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/postrider/postrider/internal/followup"
-	"github.com/postrider/postrider/internal/pgerror"
-	"github.com/postrider/postrider/internal/sqlitebusy"
+	"github.com/postrider/postrider/internal/base/followup"
+	"github.com/postrider/postrider/internal/base/pgerror"
+	"github.com/postrider/postrider/internal/base/sqlitebusy"
 )
 
 // Exec executes a statement of the business and writes the events, in one round trip on PostgreSQL: the INSERT

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/internal/followup"
-	"github.com/postrider/postrider/internal/pgerror"
+	"github.com/postrider/postrider/internal/base/followup"
+	"github.com/postrider/postrider/internal/base/pgerror"
 )
 
 // followUps writes rows of which some have ids that were derived from a handler's cause. An earlier run of the handler may

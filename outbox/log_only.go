@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/internal/parkedname"
-	"github.com/postrider/postrider/internal/pgerror"
+	"github.com/postrider/postrider/internal/base/parkedname"
+	"github.com/postrider/postrider/internal/base/pgerror"
 )
 
 // stateTableExists finds PostgreSQL's state table, $2, without causing an error in the server's log. A relay with another

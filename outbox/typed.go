@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/postrider/postrider/internal/eventtype"
+	"github.com/postrider/postrider/internal/base/eventtype"
 )
 
 // Typed is the payload of an event, as a Go type that knows how it is published. [Writer.WriteJSON] writes it, and

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/postrider/postrider/internal/followup"
+	"github.com/postrider/postrider/internal/base/followup"
 )
 
 // Writer writes events to one outbox table. It holds no connection and no state, so one Writer

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 )
 

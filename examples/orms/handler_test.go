@@ -6,7 +6,7 @@ import (
 	"github.com/jmoiron/sqlx"
 	"gorm.io/gorm"
 
-	"github.com/postrider/postrider/internal/followup"
+	"github.com/postrider/postrider/internal/base/followup"
 	"github.com/postrider/postrider/outbox"
 )
 

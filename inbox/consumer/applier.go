@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/health"
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
-	"github.com/postrider/postrider/internal/consumerlink"
-	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/backlog"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/base/health"
+	"github.com/postrider/postrider/internal/inbox/consumerlink"
+	"github.com/postrider/postrider/internal/inbox/txn"
+	"github.com/postrider/postrider/internal/kafka"
 )
 
 // applier turns the member's records into transactions (attempt.go), and acts on how they end (outcome.go).
@@ -24,17 +24,17 @@ import (
 //  4. After a COMMIT with an unknown outcome, finding the inbox row is not enough: that transaction must write too.
 type applier struct {
 	*Options
-	member  *member.Member
+	member  *kafka.Member
 	pool    *txn.Pool
 	health  health.Board
-	backoff keyqueue.Backoff
+	backoff backlog.Backoff
 	parked  parkedTable
 	skipped skippedTypes
 
 	positions positions
 
-	parkedByTopic sync.Map // Its values are *keyqueue.ParkedKeys.
-	parkedOrder   keyqueue.ParkedOrder
+	parkedByTopic sync.Map // Its values are *backlog.ParkedKeys.
+	parkedOrder   backlog.ParkedOrder
 	duplicates    atomic.Bool // The last transaction met a duplicate, so a pipeline would probably fail.
 
 	leavesRowsOpen atomic.Bool // A handler does, which rules out the check in ended.go.
@@ -54,7 +54,7 @@ func newApplier(o *Options) *applier {
 func (a *applier) Acquire(stop <-chan struct{}) (release func()) { return a.pool.Acquire(stop) }
 
 // Admit keeps copies out of batches, and delays those of a retry topic.
-func (a *applier) Admit(it *keyqueue.Item) {
+func (a *applier) Admit(it *backlog.Item) {
 	if a.isOwnTopic(it.Record.Topic) {
 		it.Solo, it.Origin = true, originOf(it.Record)
 	}
@@ -71,7 +71,7 @@ func (a *applier) Admit(it *keyqueue.Item) {
 }
 
 // Apply makes one attempt at the events that can share it. The others go back to their queues.
-func (a *applier) Apply(runs []member.Run) {
+func (a *applier) Apply(runs []kafka.Run) {
 	var b batch
 	var free map[[2]string]bool
 	several := len(runs) > 1 || len(runs[0].Items) > 1

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
-	"github.com/postrider/postrider/inbox/consumer/internal/wait"
-	"github.com/postrider/postrider/internal/failure"
-	"github.com/postrider/postrider/internal/followup"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/base/followup"
+	"github.com/postrider/postrider/internal/base/wait"
+	"github.com/postrider/postrider/internal/inbox/txn"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
+	"github.com/postrider/postrider/internal/backlog"
+	"github.com/postrider/postrider/internal/kafka"
 )
 
 // slowLog is a logger's end that takes a second for each line, and counts those that are written.
@@ -34,7 +34,7 @@ func TestGuard_NoLineAfterTheEnd(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			lines := 0
 			c := &applier{Options: &Options{SlowHandler: time.Minute, Logger: slog.New(slowLog{lines: &lines})}}
-			j := &job{from: &member.Partition{}, item: &keyqueue.Item{Record: &kgo.Record{}}}
+			j := &job{from: &kafka.Partition{}, item: &backlog.Item{Record: &kgo.Record{}}}
 			if err := c.guard(t.Context(), j, func(context.Context) error { time.Sleep(took); return nil }); err != nil {
 				t.Fatal(err)
 			}

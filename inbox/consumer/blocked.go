@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
-	"github.com/postrider/postrider/inbox/consumer/internal/wait"
+	"github.com/postrider/postrider/internal/backlog"
+	"github.com/postrider/postrider/internal/base/wait"
 )
 
 // monitor runs beside each Kafka client. It checks the topics' retention. Every five seconds, it calls Hooks.Paused and
@@ -39,7 +39,7 @@ func (a *applier) monitor(ctx context.Context, client *kgo.Client) {
 			if keys, err := a.countParked(ctx, topic); err == nil {
 				parked[topic] = keys
 			}
-			a.Hooks.Blocked(a.Group, topic, min(parked[topic]+a.countWaiting(topic), keyqueue.MaxParkedKeys))
+			a.Hooks.Blocked(a.Group, topic, min(parked[topic]+a.countWaiting(topic), backlog.MaxParkedKeys))
 		}
 		if a.Hooks.Running != nil {
 			a.databaseDown.Store(!a.databaseWorks(ctx))

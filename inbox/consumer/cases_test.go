@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
-	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/backlog"
+	"github.com/postrider/postrider/internal/kafka"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
 func TestNamesAndLimits_AreThoseOfTheSharedCases(t *testing.T) {
@@ -40,8 +40,8 @@ func TestNamesAndLimits_AreThoseOfTheSharedCases(t *testing.T) {
 	for name, got := range map[string]int{
 		"retry_seconds": int(o.TimeoutGrace / time.Second), "first_pause_milliseconds": int(o.Retry.Initial / time.Millisecond),
 		"longest_pause_seconds": int(o.Retry.Max / time.Second), "reason_bytes": maxReason, "parked_id_bytes": maxParkedID,
-		"remembered_parked_keys": keyqueue.MaxParkedKeys, "parked_keys_reload_seconds": int(keyqueue.ParkedKeysLast / time.Second),
-		"report_refresh_seconds": int(offsetmeta.Refresh / time.Second), "replay_check_milliseconds": int(member.ReplayCheck / time.Millisecond),
+		"remembered_parked_keys": backlog.MaxParkedKeys, "parked_keys_reload_seconds": int(backlog.ParkedKeysLast / time.Second),
+		"report_refresh_seconds": int(offsetmeta.Refresh / time.Second), "replay_check_milliseconds": int(kafka.ReplayCheck / time.Millisecond),
 	} {
 		if got != cases.Limits[name] {
 			t.Errorf("%s is %d, want %d", name, got, cases.Limits[name])
@@ -54,7 +54,7 @@ func TestNamesAndLimits_AreThoseOfTheSharedCases(t *testing.T) {
 		}
 	}
 
-	j := o.read(nil, keyqueue.NewItem(&kgo.Record{}))
+	j := o.read(nil, backlog.NewItem(&kgo.Record{}))
 	j.unapplied = true
 	var headers []string
 	for _, h := range newApplier(&o).newCopy(j, errors.New("failed"), 0).Record.Headers {

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/internal/cloudevents"
-	"github.com/postrider/postrider/internal/wrapper"
+	"github.com/postrider/postrider/internal/decode/cloudevents"
+	"github.com/postrider/postrider/internal/decode/wrapper"
 	"github.com/postrider/postrider/outbox"
 )
 

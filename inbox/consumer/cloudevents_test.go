@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/internal/backlog"
 )
 
 func TestUnwrapLeavesIdentifiableEnvelopesOfOtherProducers(t *testing.T) {
@@ -24,7 +24,7 @@ func TestUnwrapLeavesIdentifiableEnvelopesOfOtherProducers(t *testing.T) {
 	} {
 		record := &kgo.Record{Value: []byte(c.value), Headers: []kgo.RecordHeader{
 			{Key: "content-type", Value: []byte("Application/CloudEvents+JSON; charset=UTF-8")}, {Key: c.header, Value: []byte("e1")}}}
-		j := (&Options{ID: c.ids}).read(nil, keyqueue.NewItem(record))
+		j := (&Options{ID: c.ids}).read(nil, backlog.NewItem(record))
 		if (j.invalid != nil) != (c.want == "") || j.invalid == nil && (j.event.ID != "e1" || string(j.event.Payload) != c.want) {
 			t.Errorf("%s: got id %q, payload %s, error %v", name, j.event.ID, j.event.Payload, j.invalid)
 		}

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
+	"github.com/postrider/postrider/internal/kafka"
 )
 
 // Consumer is one member of a consumer group. It runs once, and its methods are safe for concurrent use.
@@ -39,10 +39,10 @@ func New(options Options) *Consumer {
 	return c
 }
 
-func newMember(a *applier) *member.Member {
+func newMember(a *applier) *kafka.Member {
 	_, watermark := a.Fence.(*inbox.Watermark)
-	c := member.Config{
-		Group: a.Group, InstanceID: a.InstanceID, Topics: a.Topics, CreateTopics: member.TopicLayout(*a.CreateTopics), Kafka: a.Kafka,
+	c := kafka.Config{
+		Group: a.Group, InstanceID: a.InstanceID, Topics: a.Topics, CreateTopics: kafka.TopicLayout(*a.CreateTopics), Kafka: a.Kafka,
 		FromLatest: a.Start == Latest, ContinueOnLoss: a.OffsetLost == ContinueOnLoss, KeylessUnordered: a.KeylessUnordered,
 		IDsByOffset: watermark || a.ID.Missing == inbox.IDFromPosition,
 		Concurrency: a.Concurrency, Batch: a.Batch, MaxBufferedBytes: a.MaxBufferedBytes, Budget: a.budget, PipelineDepth: 1,
@@ -58,7 +58,7 @@ func newMember(a *applier) *member.Member {
 	if a.Pipeline != nil && a.TxOptions == nil {
 		c.PipelineDepth = a.PipelineDepth
 	}
-	return member.New(c)
+	return kafka.New(c)
 }
 
 // Run applies events until ctx ends. It then waits up to Options.ShutdownTimeout for running handlers, commits its offsets,

@@ -12,17 +12,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
-	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/internal/replaytime"
+	"github.com/postrider/postrider/internal/backlog"
+	"github.com/postrider/postrider/internal/base/replaytime"
+	"github.com/postrider/postrider/internal/kafka"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 )
 
 // maxParkedID is the parked table's limit, in bytes. An event whose id is longer, or is not text, is parked under its position.
 const maxParkedID = 255
 
 // read decodes an item for one attempt.
-func (o *Options) read(from *member.Partition, it *keyqueue.Item) *job {
+func (o *Options) read(from *kafka.Partition, it *backlog.Item) *job {
 	if it.State == nil {
 		it.State = &tries{}
 	}

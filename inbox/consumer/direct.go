@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
-	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/internal/backlog"
+	"github.com/postrider/postrider/internal/inbox/consumerlink"
+	"github.com/postrider/postrider/internal/inbox/txn"
+	"github.com/postrider/postrider/internal/kafka"
 )
 
 func init() {
@@ -24,14 +24,14 @@ func init() {
 	}
 	defaults := &Options{TypeHeaders: defaultTypeHeaders, standardInbox: true}
 	consumerlink.Identify = func(r *kgo.Record) consumerlink.Identity {
-		j := defaults.read(nil, &keyqueue.Item{Record: r})
+		j := defaults.read(nil, &backlog.Item{Record: r})
 		return consumerlink.Identity{ID: j.event.ID, BareID: j.bareID, Type: j.event.Type}
 	}
 }
 
 // deliver takes a record through a crash before the commit, a successful attempt, and a crash before the offset's commit.
 func (a *applier) deliver(ctx context.Context, r *kgo.Record) error {
-	j := a.read(&member.Partition{Ctx: ctx}, keyqueue.NewItem(r))
+	j := a.read(&kafka.Partition{Ctx: ctx}, backlog.NewItem(r))
 	err := j.invalid
 	for _, step := range []func(*attempt, context.Context) error{(*attempt).apply, (*attempt).run, (*attempt).run} {
 		if err == nil {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/backlog/failure"
 )
 
 // Class says why an event could not be applied; it is the value of a dead letter's class header and of

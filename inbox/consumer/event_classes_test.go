@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/consumerlink"
-	"github.com/postrider/postrider/internal/eventtype"
+	"github.com/postrider/postrider/internal/base/eventtype"
+	"github.com/postrider/postrider/internal/inbox/consumerlink"
 )
 
 // These are event types as services write them.

@@ -3,8 +3,8 @@ package consumer
 import (
 	"bytes"
 
-	"github.com/postrider/postrider/internal/jsonpath"
-	"github.com/postrider/postrider/internal/wrapper"
+	"github.com/postrider/postrider/internal/base/jsonpath"
+	"github.com/postrider/postrider/internal/decode/wrapper"
 )
 
 var defaultTypeHeaders = []string{"event_type", "ce_type", "eventType"}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/internal/backlog"
 )
 
 // eventOf reads a record whose headers are given as pairs of name and value.
@@ -18,7 +18,7 @@ func eventOf(o Options, value string, headers ...string) Event {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: headers[i], Value: []byte(headers[i+1])})
 	}
 	o = o.withDefaults()
-	return o.read(nil, keyqueue.NewItem(record)).event
+	return o.read(nil, backlog.NewItem(record)).event
 }
 
 func handles(t *testing.T, eventType string, e Event) {

@@ -12,19 +12,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
-	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/internal/failure"
-	"github.com/postrider/postrider/internal/offsetmeta"
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/base/shellquote"
+	"github.com/postrider/postrider/internal/inbox/txn"
+	"github.com/postrider/postrider/internal/kafka"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
 const maxReason = 1 << 10
 
 // pendingCopy is a failed event on its way to a retry topic or to the dead-letter topic.
 type pendingCopy struct {
-	member.Write
+	kafka.Write
 	cause  error
 	took   time.Duration // The duration of its last attempt.
 	parked bool          // Its row is in the parked table, or it needs none.
@@ -59,7 +59,7 @@ func (a *applier) newCopy(j *job, cause error, took time.Duration) *pendingCopy 
 		headers = append(headers, kgo.RecordHeader{Key: copytopic.HeaderSkipped, Value: []byte("1")})
 	}
 	record := &kgo.Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: headers}
-	return &pendingCopy{Write: member.Write{Record: record}, cause: cause, took: took, parked: passed}
+	return &pendingCopy{Write: kafka.Write{Record: record}, cause: cause, took: took, parked: passed}
 }
 
 // forward writes an event's copy and then parks it. A row without a copy would lose the event, whereas a copy without a row
@@ -156,7 +156,7 @@ func (a *applier) delayCopy(j *job) (delayed bool) {
 	if result.Err != nil {
 		a.retryParking(j, result)
 	} else if delayed {
-		j.item.Due = time.Now().Add(member.OriginalCheck)
+		j.item.Due = time.Now().Add(kafka.OriginalCheck)
 	}
 	return delayed || result.Err != nil
 }

@@ -7,19 +7,19 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/health"
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
-	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/backlog"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/base/health"
+	"github.com/postrider/postrider/internal/inbox/txn"
+	"github.com/postrider/postrider/internal/kafka"
 	"github.com/postrider/postrider/outbox"
 )
 
 // job is a decoded record during one attempt.
 type job struct {
 	*tries
-	item    *keyqueue.Item
-	from    *member.Partition
+	item    *backlog.Item
+	from    *kafka.Partition
 	doubts  int64 // Those of its run.
 	event   Event
 	record  inbox.Record // The event as the fence sees it.

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/internal/backlog"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -87,8 +87,8 @@ func (r Retry) withDefaults() Retry {
 	return r
 }
 
-func (r Retry) backoff() keyqueue.Backoff {
-	return keyqueue.Backoff{Initial: r.Initial, Max: r.Max, Factor: r.Factor, Jitter: r.Jitter}
+func (r Retry) backoff() backlog.Backoff {
+	return backlog.Backoff{Initial: r.Initial, Max: r.Max, Factor: r.Factor, Jitter: r.Jitter}
 }
 
 // RetryTopic is a topic where events wait for a later attempt without holding up the partition.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
-	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/kafka"
 )
 
 const problemDatabase = "database"
@@ -91,7 +91,7 @@ func (a *applier) fail(j *job, err error, took time.Duration) {
 	case class != ClassBehind: // An event behind a parked one was not tried.
 		j.failures++
 	case errors.Is(err, errAwaitsOriginal):
-		if j.item.Due = now.Add(member.OriginalCheck); !j.awaited {
+		if j.item.Due = now.Add(kafka.OriginalCheck); !j.awaited {
 			a.log(j).Info("a replay waits until this database has read as far as its original, so that it overtakes no event of its key")
 		}
 		j.awaited = true
@@ -100,7 +100,7 @@ func (a *applier) fail(j *job, err error, took time.Duration) {
 		j.item.Due = j.followUntil
 		return
 	case !a.isOwnTopic(j.from.At.Topic) && a.member.Replaying(j.from.Ctx):
-		j.item.Due = time.Now().Add(member.ReplayCheck)
+		j.item.Due = time.Now().Add(kafka.ReplayCheck)
 		return
 	}
 	if j.firstFailure.IsZero() {

@@ -3,7 +3,7 @@ package consumer
 import (
 	"context"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
+	"github.com/postrider/postrider/internal/inbox/txn"
 )
 
 // opening returns a write that locks nothing, in a table that the consumer needs anyway. With a Fence, Hold and

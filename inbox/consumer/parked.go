@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/backlog"
+	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -49,7 +49,7 @@ func newParkedTable(o *Options) parkedTable {
 			"ORDER BY parked_at, kafka_partition, kafka_offset LIMIT "),
 		applied: bind("SELECT event_id FROM TABLE p WHERE consumer_group = ? AND topic = ? AND " + applied + " LIMIT 1000"),
 		keys: bind("SELECT DISTINCT record_key FROM TABLE WHERE consumer_group = ? AND topic = ? LIMIT " +
-			strconv.Itoa(keyqueue.MaxParkedKeys+1)),
+			strconv.Itoa(backlog.MaxParkedKeys+1)),
 	}
 }
 

@@ -9,18 +9,18 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
+	"github.com/postrider/postrider/internal/backlog"
+	"github.com/postrider/postrider/internal/inbox/txn"
+	"github.com/postrider/postrider/internal/kafka"
 )
 
 // parkedIn returns what this member remembers of a topic's parked keys.
-func (a *applier) parkedIn(topic string) *keyqueue.ParkedKeys {
+func (a *applier) parkedIn(topic string) *backlog.ParkedKeys {
 	keys, found := a.parkedByTopic.Load(topic)
 	if !found {
-		keys, _ = a.parkedByTopic.LoadOrStore(topic, &keyqueue.ParkedKeys{})
+		keys, _ = a.parkedByTopic.LoadOrStore(topic, &backlog.ParkedKeys{})
 	}
-	return keys.(*keyqueue.ParkedKeys)
+	return keys.(*backlog.ParkedKeys)
 }
 
 // parkedKeys returns a topic's parked keys, and at most one more than a member remembers.
@@ -48,7 +48,7 @@ func (a *applier) loadParked(ctx context.Context, topic string) error {
 
 // freeKeys makes one lookup for a batch's keys in each topic that has too many parked ones to remember, and returns those
 // that have no row. If that fails, each event looks for itself.
-func (a *applier) freeKeys(runs []member.Run) (free map[[2]string]bool) {
+func (a *applier) freeKeys(runs []kafka.Run) (free map[[2]string]bool) {
 	asked := map[string][]string{}
 	for _, r := range runs {
 		if topic := r.From.At.Topic; a.parkedIn(topic).Overflows() {

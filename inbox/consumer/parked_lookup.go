@@ -8,8 +8,8 @@ import (
 	"strconv"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
+	"github.com/postrider/postrider/internal/inbox/txn"
+	"github.com/postrider/postrider/internal/kafka"
 	"github.com/postrider/postrider/internal/position"
 )
 
@@ -100,11 +100,11 @@ func (a *applier) findParked(ctx context.Context, db *txn.Own, query string, arg
 var errAwaitsOriginal = errors.New("this database has not yet read as far as the replay's original")
 
 // awaitsOriginal reports whether a replay or a retry's copy must wait in place. It follows lookUpParked.
-func (a *applier) awaitsOriginal(ctx context.Context, j *job, positions member.Rows) bool {
+func (a *applier) awaitsOriginal(ctx context.Context, j *job, positions kafka.Rows) bool {
 	if !a.isOwnTopic(j.from.At.Topic) {
 		return false
 	}
 	replay := position.Replay{HasKey: len(j.event.Key) > 0, HasRow: j.hasRow, Skipped: j.skipped, Discard: j.discard, Backfilled: j.backfilled,
 		Offset: j.event.Offset}
-	return a.member.ReplayWaits(ctx, replay, member.TopicPartition{Topic: j.event.Topic, Partition: j.event.Partition}, positions)
+	return a.member.ReplayWaits(ctx, replay, kafka.TopicPartition{Topic: j.event.Topic, Partition: j.event.Partition}, positions)
 }

@@ -7,8 +7,8 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/postrider/postrider/internal/cloudevents"
-	"github.com/postrider/postrider/internal/wrapper"
+	"github.com/postrider/postrider/internal/decode/cloudevents"
+	"github.com/postrider/postrider/internal/decode/wrapper"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/internal/backlog"
 )
 
 func decodeAs[T any](e Event) (any, error) { return Decode[T](e) }
@@ -90,7 +90,7 @@ func TestDecode_FollowsTheSharedCases(t *testing.T) {
 			record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 		}
 		o.PayloadColumns = c.Columns
-		j := o.read(nil, keyqueue.NewItem(record))
+		j := o.read(nil, backlog.NewItem(record))
 		if j.event.ID != cmp.Or(c.ID, "e1") || j.event.Type != "T" {
 			t.Errorf("%s: got the id %q and the type %q", c.Name, j.event.ID, j.event.Type)
 		}
@@ -154,7 +154,7 @@ func TestRead_KeepsTheBareIDWhereTheSourceWasNotAskedFor(t *testing.T) {
 	named := Options{standardInbox: true}
 	named.ID.Headers = []string{"ce_id"}
 	for _, o := range []Options{named, {}} {
-		if j := o.read(nil, keyqueue.NewItem(record)); j.event.ID != "1" {
+		if j := o.read(nil, backlog.NewItem(record)); j.event.ID != "1" {
 			t.Errorf("got %q", j.event.ID)
 		}
 	}

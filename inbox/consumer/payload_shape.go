@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/internal/eventtype"
+	"github.com/postrider/postrider/internal/base/eventtype"
 )
 
 // shape is what a handler's type reads at one place of a payload.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/health"
-	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
-	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/backlog"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/base/health"
+	"github.com/postrider/postrider/internal/inbox/txn"
 	"github.com/postrider/postrider/internal/position"
 	"github.com/postrider/postrider/outbox"
 )
@@ -125,7 +125,7 @@ func (a *applier) Expect(ctx context.Context, s position.Server) { a.pool.Expect
 func (a *applier) Restarted() {
 	a.parkedOrder.Forget()
 	for _, keys := range a.parkedByTopic.Range {
-		keys.(*keyqueue.ParkedKeys).Expire()
+		keys.(*backlog.ParkedKeys).Expire()
 	}
 }
 

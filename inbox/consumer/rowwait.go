@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
-	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/inbox/txn"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"github.com/postrider/postrider/internal/failure"
-	"github.com/postrider/postrider/internal/pgerror"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/base/pgerror"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/inbox/consumer/internal/member"
-	"github.com/postrider/postrider/inbox/consumer/internal/txn"
-	"github.com/postrider/postrider/inbox/consumer/internal/wait"
-	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/base/wait"
+	"github.com/postrider/postrider/internal/inbox/txn"
+	"github.com/postrider/postrider/internal/kafka"
 )
 
 // maxRejections is more than one because a single broken connection looks like a rejection.
@@ -79,7 +79,7 @@ func (a *applier) checkTables(ctx context.Context) error {
 }
 
 // Prepare loads the parked keys of a new partition's topic.
-func (a *applier) Prepare(p *member.Partition) bool {
+func (a *applier) Prepare(p *kafka.Partition) bool {
 	var state tries
 	defer state.waiting.Release()
 	for !a.isOwnTopic(p.At.Topic) {

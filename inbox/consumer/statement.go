@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/backlog/failure"
 	"github.com/postrider/postrider/outbox"
 )
 

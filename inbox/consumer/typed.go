@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/consumerlink"
-	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/outbox"
 )
 

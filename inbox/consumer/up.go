@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/internal/backlog/failure"
 )
 
 // up answers for Hooks.Running. A pause hides every fault, as in Ready, because services pause for maintenance.

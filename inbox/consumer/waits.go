@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/failure"
-	"github.com/postrider/postrider/internal/offsetmeta"
-	"github.com/postrider/postrider/internal/pgerror"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/base/pgerror"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
 // errNoHandler lets operators tell a missing handler from one that fails.

@@ -6,8 +6,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/postrider/postrider/internal/offsetmeta"
 	"github.com/postrider/postrider/internal/position"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
 type topicID [16]byte

@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/internal/followup"
+	"github.com/postrider/postrider/internal/base/followup"
 	"github.com/postrider/postrider/outbox"
 )
 

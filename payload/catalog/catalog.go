@@ -8,8 +8,8 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/postrider/postrider/internal/jsonpath"
-	"github.com/postrider/postrider/internal/typename"
+	"github.com/postrider/postrider/internal/base/jsonpath"
+	"github.com/postrider/postrider/internal/base/typename"
 	"github.com/postrider/postrider/payload/internal/schemadir"
 )
 

@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/postrider/postrider/internal/jsonpath"
-	"github.com/postrider/postrider/internal/wrapper"
+	"github.com/postrider/postrider/internal/base/jsonpath"
+	"github.com/postrider/postrider/internal/decode/wrapper"
 )
 
 var (

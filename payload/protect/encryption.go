@@ -9,7 +9,7 @@ import (
 
 	"github.com/tink-crypto/tink-go/v2/core/cryptofmt"
 
-	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/base/jsonpath"
 )
 
 // ErrOtherEvent is wrapped by [EncryptionKeys.Decrypt] if a field's key is known, but the field fails authentication.

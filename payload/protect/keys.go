@@ -8,7 +8,7 @@ import (
 	"github.com/tink-crypto/tink-go/v2/prf"
 	"github.com/tink-crypto/tink-go/v2/tink"
 
-	"github.com/postrider/postrider/internal/smallfile"
+	"github.com/postrider/postrider/internal/base/smallfile"
 	"github.com/postrider/postrider/payload/internal/keyfile"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/postrider/postrider/internal/jsonpath"
-	"github.com/postrider/postrider/internal/similar"
+	"github.com/postrider/postrider/internal/base/jsonpath"
+	"github.com/postrider/postrider/internal/base/similar"
 )
 
 // nearMissError reports a field in clear that a rule was probably meant for.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/similar"
+	"github.com/postrider/postrider/internal/base/similar"
 )
 
 // Event types come from rows, so the plans that are remembered are limited.

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/internal/jsonpath"
-	"github.com/postrider/postrider/internal/typename"
+	"github.com/postrider/postrider/internal/base/jsonpath"
+	"github.com/postrider/postrider/internal/base/typename"
 )
 
 // Options configure a Protector.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/base/jsonpath"
 )
 
 // Rule lists the fields to protect in one event type. Paths look like $.card.number, $.items[*].note,

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/base/jsonpath"
 )
 
 // Actions are ordered by how much they hide.

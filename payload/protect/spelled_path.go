@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/postrider/postrider/internal/jsonpath"
-	"github.com/postrider/postrider/internal/similar"
+	"github.com/postrider/postrider/internal/base/jsonpath"
+	"github.com/postrider/postrider/internal/base/similar"
 )
 
 // step leads to an object's member or an array's element.

@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/consumerlink"
-	"github.com/postrider/postrider/internal/failure"
-	"github.com/postrider/postrider/internal/followup"
+	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/base/followup"
+	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/pgurl"
+	"github.com/postrider/postrider/internal/base/pgurl"
 )
 
 // Open opens a database for consumer.Options.DB, without connecting yet. Unlike sql.Open("pgx", url), it sends BEGIN together

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/outbox"
 )
 

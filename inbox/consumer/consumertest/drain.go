@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/outboxtest"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/tink-crypto/tink-go/v2/prf"
 	tinkpb "github.com/tink-crypto/tink-go/v2/proto/tink_go_proto"
 
-	"github.com/postrider/postrider/internal/smallfile"
+	"github.com/postrider/postrider/internal/base/smallfile"
 )
 
 // Kind is the purpose of a keyset, as the name of its Tink template.

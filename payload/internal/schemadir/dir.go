@@ -15,7 +15,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"io"
 	"io/fs"
 
-	"github.com/postrider/postrider/internal/smallfile"
+	"github.com/postrider/postrider/internal/base/smallfile"
 )
 
 const (

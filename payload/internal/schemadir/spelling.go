@@ -10,7 +10,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"github.com/postrider/postrider/internal/similar"
+	"github.com/postrider/postrider/internal/base/similar"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/dev"

@@ -13,8 +13,8 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/diagnosis"
-	"github.com/postrider/postrider/internal/pgerror"
+	"github.com/postrider/postrider/internal/base/diagnosis"
+	"github.com/postrider/postrider/internal/base/pgerror"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
 func (g *pointsGroup) column(query string) (values []string) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 )

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 	"github.com/postrider/postrider/relay/internal/ops/verify"

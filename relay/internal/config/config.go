@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/typename"
+	"github.com/postrider/postrider/internal/base/typename"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"

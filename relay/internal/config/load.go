@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/internal/smallfile"
+	"github.com/postrider/postrider/internal/base/shellquote"
+	"github.com/postrider/postrider/internal/base/smallfile"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/text/spelling"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/cloudevents"
+	"github.com/postrider/postrider/internal/decode/cloudevents"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/text/credential"

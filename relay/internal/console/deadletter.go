@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )

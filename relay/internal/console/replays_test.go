@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/schema"

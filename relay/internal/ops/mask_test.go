@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/cloudevents"
+	"github.com/postrider/postrider/internal/decode/cloudevents"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/cloudevents"
+	"github.com/postrider/postrider/internal/decode/cloudevents"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 

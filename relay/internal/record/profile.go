@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/replaytime"
+	"github.com/postrider/postrider/internal/base/replaytime"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/column"
 	"github.com/postrider/postrider/relay/internal/text/credential"

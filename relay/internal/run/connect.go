@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/smallfile"
+	"github.com/postrider/postrider/internal/base/smallfile"
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
 )
 

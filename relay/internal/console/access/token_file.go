@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/internal/smallfile"
+	"github.com/postrider/postrider/internal/base/smallfile"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/internal/owntopic"
+	"github.com/postrider/postrider/internal/kafka/owntopic"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"

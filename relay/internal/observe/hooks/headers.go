@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/cloudevents"
+	"github.com/postrider/postrider/internal/decode/cloudevents"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/metrics"

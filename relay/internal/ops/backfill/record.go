@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/internal/replaytime"
+	"github.com/postrider/postrider/internal/base/replaytime"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"

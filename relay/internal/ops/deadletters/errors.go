@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 )
 
 // Facts are what a record's headers say about the consumer that wrote it.

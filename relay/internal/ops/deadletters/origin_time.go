@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 )
 
 // rejectedAge matches the reason that an older consumer gave for an event from before its inbox's horizon.

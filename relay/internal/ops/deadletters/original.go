@@ -14,9 +14,9 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/consumerlink"
-	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/internal/replaytime"
+	"github.com/postrider/postrider/internal/base/replaytime"
+	"github.com/postrider/postrider/internal/inbox/consumerlink"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 	"github.com/postrider/postrider/relay/internal/tests/tier"

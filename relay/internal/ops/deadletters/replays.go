@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/internal/offsetmeta"
 	"github.com/postrider/postrider/internal/position"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 

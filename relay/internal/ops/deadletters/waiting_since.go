@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 )
 
 // WaitingSince returns the earliest time that a copy gives for its event. The first attempt alone would not do, since

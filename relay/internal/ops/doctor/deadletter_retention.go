@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/kafkatool"
+	"github.com/postrider/postrider/internal/kafka/kafkatool"
 )
 
 // deadLetterRetention only warns, because no record is in danger until one is open. It passes over a missing or hidden topic.

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"

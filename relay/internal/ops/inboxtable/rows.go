@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/cascade"
+	"github.com/postrider/postrider/internal/inbox/cascade"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"

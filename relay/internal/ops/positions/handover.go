@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/internal/position"
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/internal/offsetmeta"
 	"github.com/postrider/postrider/internal/position"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
 // Move takes a partition back, or past a record. Its JSON form is public.

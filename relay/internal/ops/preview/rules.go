@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/typename"
+	"github.com/postrider/postrider/internal/base/typename"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/event"
 )

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/internal/similar"
-	"github.com/postrider/postrider/internal/typename"
+	"github.com/postrider/postrider/internal/base/similar"
+	"github.com/postrider/postrider/internal/base/typename"
 	"github.com/postrider/postrider/payload/catalog"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"

@@ -3,7 +3,7 @@ package waits
 import (
 	"slices"
 
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
 )
 
 // Gap is a group of which Kafka has deleted unread records.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/task"
 )

@@ -3,7 +3,7 @@ package waits
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
 // Verdict says how much a wait matters.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
 // These kinds hold up a whole partition. Those that a consumer reports for one event hold up only its key.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/base/jsonpath"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/event"
 )

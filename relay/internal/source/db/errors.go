@@ -3,7 +3,7 @@ package db
 import (
 	"strings"
 
-	"github.com/postrider/postrider/internal/pgerror"
+	"github.com/postrider/postrider/internal/base/pgerror"
 )
 
 // Denied reports whether err is a missing privilege on a table or a column.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/text/duration"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table"
 )

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/parkedname"
+	"github.com/postrider/postrider/internal/base/parkedname"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"

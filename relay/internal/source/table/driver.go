@@ -3,7 +3,7 @@ package table
 import (
 	"context"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/db"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 

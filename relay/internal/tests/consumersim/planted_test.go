@@ -29,15 +29,15 @@ type planted struct {
 type change struct{ File, Old, New string }
 
 var plantedBugs = []planted{
-	{"commit before the transaction", []change{{"internal/keyqueue/queue.go", "\tq.add(it)\n", "\tq.add(it)\n\tit.finished = true\n\tq.settle()\n"}}},
+	{"commit before the transaction", []change{{"../../internal/backlog/queue.go", "\tq.add(it)\n", "\tq.add(it)\n\tit.finished = true\n\tq.settle()\n"}}},
 	{"dedupe by nothing", []change{{"attempt.go", "\tj.fresh, err = t.Fence.Apply(ctx, tx, j.record, func(", "\tif _, err := t.Fence.Apply(ctx, tx, j.record, doNothing); err == nil {\n\t\treturn t.handle(ctx, one)\n\t}\n\tj.fresh, err = t.Fence.Apply(ctx, tx, j.record, func("}}},
 	{"look, then insert", []change{{"attempt.go", "\tj.fresh, err = t.Fence.Apply(ctx, tx, j.record, func(", "\tvar there int\n\tif _ = t.DB.QueryRowContext(ctx, `SELECT COUNT(*) FROM inbox_events WHERE consumer_group = ? AND event_id = ?`, t.Group, j.event.ID).Scan(&there); there > 0 {\n\t\treturn nil\n\t}\n\tif _, err := t.Fence.Apply(ctx, tx, j.record, doNothing); err == nil {\n\t\treturn t.handle(ctx, one)\n\t}\n\tj.fresh, err = t.Fence.Apply(ctx, tx, j.record, func("}}},
 	{"dedupe by event id alone", []change{{"attempt.go", "\tj.fresh, err = t.Fence.Apply(ctx, tx, j.record, func(", "\tvar there int\n\tif _ = t.DB.QueryRowContext(ctx, `SELECT COUNT(*) FROM inbox_events WHERE event_id = ?`, j.event.ID).Scan(&there); there > 0 {\n\t\treturn nil\n\t}\n\tj.fresh, err = t.Fence.Apply(ctx, tx, j.record, func("}}},
 	{"retry topic's copies pass by the inbox", []change{{"attempt.go", "j.fresh = !j.hasID();", "j.fresh = j.wasParked;"}}},
-	{"commit after revocation", []change{{"internal/member/rebalance.go", "\t\tm.commit(ctx, leaving)\n", "\t\ttime.AfterFunc(3*time.Second, func() { m.commit(m.work, leaving) })\n"},
-		{"internal/member/commit.go", " && m.partition(p.At) == p", ""}}},
-	{"offset over a running handler", []change{{"internal/keyqueue/tracker.go", " && t.items[0].finished {", " {"}}},
-	{"offset of the newest that is done", []change{{"internal/keyqueue/queue.go", "\tq.Finished++\n", "\tfor _, o := range q.items {\n\t\to.finished = o.finished || o.offset < it.offset\n\t}\n"}}},
+	{"commit after revocation", []change{{"../../internal/kafka/rebalance.go", "\t\tm.commit(ctx, leaving)\n", "\t\ttime.AfterFunc(3*time.Second, func() { m.commit(m.work, leaving) })\n"},
+		{"../../internal/kafka/commit.go", " && m.partition(p.At) == p", ""}}},
+	{"offset over a running handler", []change{{"../../internal/backlog/tracker.go", " && t.items[0].finished {", " {"}}},
+	{"offset of the newest that is done", []change{{"../../internal/backlog/queue.go", "\tq.Finished++\n", "\tfor _, o := range q.items {\n\t\to.finished = o.finished || o.offset < it.offset\n\t}\n"}}},
 	{"swallowed commit error", []change{{"attempt.go", "t.tx.Commit(); err != nil {", "t.tx.Commit(); err != nil && len(t.jobs) > 1 {"}}},
 	{"swallowed commit error of a batch", []change{{"attempt.go", "t.tx.Commit(); err != nil {", "t.tx.Commit(); err != nil && len(t.jobs) == 1 {"}}},
 	{"in one go without the notes", []change{{"statement.go", "range claims {", "range claims[:0] {"}}},
@@ -48,19 +48,19 @@ var plantedBugs = []planted{
 	{"parked without a look whether it was applied, then or later", []change{{"forward.go", "err != nil || applied {", "err != nil || applied && false {"},
 		{"parked_keys.go", "i < len(applied) &&", "i < 0 &&"}, {"parked_lookup.go", "err != nil || !applied {", "err != nil || !applied || applied {"}}},
 	{"parked events are handled when they come again", []change{{"parked_lookup.go", "\tif !a.mayBeParked(j) {", "\tif !a.mayBeParked(j) || !j.wasParked {"}}},
-	{"what is parked is forgotten at a restart", []change{{"internal/keyqueue/parked.go", "range keys {", "range keys[:0] {"}}},
+	{"what is parked is forgotten at a restart", []change{{"../../internal/backlog/parked.go", "range keys {", "range keys[:0] {"}}},
 	{"done before the letter is written", []change{{"forward.go", "&c.Write); err != nil {", "&c.Write); err != nil && false {"}}},
 	{"parked before its letter, and not again", []change{{"forward.go", "!a.remembers(j) && !a.park(j)", "!a.park(j)"}}},
-	{"a key's later events do not wait for its retry", []change{{"internal/keyqueue/queue.go", "\tq.schedule(k)\n", "\tif len(k.items) > 1 && !k.items[0].Due.IsZero() {\n\t\tk.items[0], k.items[1] = k.items[1], k.items[0]\n\t}\n\tq.schedule(k)\n"}}},
+	{"a key's later events do not wait for its retry", []change{{"../../internal/backlog/queue.go", "\tq.schedule(k)\n", "\tif len(k.items) > 1 && !k.items[0].Due.IsZero() {\n\t\tk.items[0], k.items[1] = k.items[1], k.items[0]\n\t}\n\tq.schedule(k)\n"}}},
 	{"an old release skips a new type", []change{{"typed.go", "case unknown == SkipUnknown:", "case unknown != RefuseUnknown:"}}},
-	{"handlers take the whole pool", []change{{"internal/txn/pool.go", "0.75*", "1*"}}},
-	{"a timer cancels a commit", []change{{"internal/txn/txn.go", "t.aborted = cause; t.step.phase != failure.Commit", "t.aborted = cause; true"}}},
-	{"a silent commit is never probed", []change{{"internal/txn/watchdog.go", "case s.open &&", "case s.open && s.phase != failure.Commit &&"}}},
-	{"the grace period never ends", []change{{"../../internal/failure/failure.go", "if grace < 0 ||", "if grace != 0 ||"}}},
-	{"lost connections never use an attempt", []change{{"../../internal/failure/failure.go", "h.Disconnects++; ", ""}}},
+	{"handlers take the whole pool", []change{{"../../internal/inbox/txn/pool.go", "0.75*", "1*"}}},
+	{"a timer cancels a commit", []change{{"../../internal/inbox/txn/txn.go", "t.aborted = cause; t.step.phase != failure.Commit", "t.aborted = cause; true"}}},
+	{"a silent commit is never probed", []change{{"../../internal/inbox/txn/watchdog.go", "case s.open &&", "case s.open && s.phase != failure.Commit &&"}}},
+	{"the grace period never ends", []change{{"../../internal/backlog/failure/failure.go", "if grace < 0 ||", "if grace != 0 ||"}}},
+	{"lost connections never use an attempt", []change{{"../../internal/backlog/failure/failure.go", "h.Disconnects++; ", ""}}},
 }
 
-const positionFile, saveFile, sharedFile = "internal/member/position.go", "internal/member/save.go", "../../internal/position/position.go"
+const positionFile, saveFile, sharedFile = "../../internal/kafka/position.go", "../../internal/kafka/save.go", "../../internal/position/position.go"
 
 // noInspection leaves it to the partitions to notice a restore, as they must if it comes in the middle of a round.
 var noInspection = change{"../../internal/position/round.go", "\t\treturn Older\n", "\t\treturn Current\n"}
@@ -75,24 +75,24 @@ var positionBugs = []planted{
 	{"position: a missing row beside others always means missed events", []change{{sharedFile, "assigned > since }", "assigned > 0 }"}}},
 	{"position: expired offsets mean the log's start", []change{{sharedFile, "\t\toffset = row\n", ""}}},
 	{"position: a new database joins", []change{{"../../internal/position/join.go", "clusterID == devCluster", "clusterID != devCluster"}}},
-	{"position: an old topic's offset counts", []change{{"../../internal/offsetmeta/offsetmeta.go", "return position.Stale", "return position.Saved"}}},
+	{"position: an old topic's offset counts", []change{{"../../internal/position/offsetmeta/offsetmeta.go", "return position.Stale", "return position.Saved"}}},
 	{"position: a new topic has the old one's row", []change{{sharedFile, "if topicID != [16]byte{} {", "if topicID != topicID {"}}},
-	{"position: offsets have no mark", []change{{"internal/member/report.go", "s != nil && s.mark == position.Saved", "s != nil && s.mark == position.Stale"}}},
-	{"position: unsaved offsets are committed", []change{{"internal/member/partition.go", "\t\toffset = s.saved\n", ""}}},
-	{"position: handlers run before the row is read", []change{{"internal/member/workers.go", " && !p.held()", ""}}},
+	{"position: offsets have no mark", []change{{"../../internal/kafka/report.go", "s != nil && s.mark == position.Saved", "s != nil && s.mark == position.Stale"}}},
+	{"position: unsaved offsets are committed", []change{{"../../internal/kafka/partition.go", "\t\toffset = s.saved\n", ""}}},
+	{"position: handlers run before the row is read", []change{{"../../internal/kafka/workers.go", " && !p.held()", ""}}},
 	{"position: a restored row is raised", []change{noInspection, {"../../internal/position/table.go", "s.bind(rises[row].From)", "s.bind(0)"}}},
 	{"position: a lower row goes unnoticed", []change{noInspection, {positionFile, "case row < max(c.From, c.To):", "case row < position.None:"}}},
 	{"position: an idle member does not look", []change{{saveFile, "; takesPart {", "; takesPart && (c.To != c.From || c.To < 0 || c.log != nil) {"}, noInspection}},
 	{"position: an outage is forgotten", []change{{"positions.go", "\t\ta.member.Distrust()\n", ""}}},
-	{"position: a former owner saves", []change{{"internal/member/rebalance.go", "\t\tp.locked(p.hold)\n", "\t\t_ = p\n"}}},
+	{"position: a former owner saves", []change{{"../../internal/kafka/rebalance.go", "\t\tp.locked(p.hold)\n", "\t\t_ = p\n"}}},
 	{"position: a lock counts as an outage", []change{{"positions.go", "result.Unanswered()", "result.Err != nil"}}},
 	{"position: a missing row stays missing", []change{{saveFile, "c.To > c.From && c.From == position.None {", "c.To > c.From && c.From == position.None && rows[position.SinceRow] == 0 && c.log != nil {"}}},
-	{"position: no round before a stop", []change{{"internal/member/leave.go", "\tm.saveLast(context.Background(), all)\n", ""}}},
-	{"position: markers are not passed", []change{{"internal/member/client.go", " kgo.KeepControlRecords(),", ""}}},
+	{"position: no round before a stop", []change{{"../../internal/kafka/leave.go", "\tm.saveLast(context.Background(), all)\n", ""}}},
+	{"position: markers are not passed", []change{{"../../internal/kafka/client.go", " kgo.KeepControlRecords(),", ""}}},
 	{"position: a gap at the start is passed over", []change{{positionFile, "case row < b.start:", "case row < position.None:"}}},
 	{"position: a gap while running is passed over", []change{{positionFile, "; reached < b.start {", "; reached < 0 {"}}},
 	{"position: records below the row count as lost", []change{{positionFile, "max(p.queue.Expected(), p.standing.row)", "p.queue.Expected()"}}},
-	{"position: the client stays where it is", []change{{"internal/member/seek.go", "\tclient.SetOffsets(detour)\n\tclient.SetOffsets(target)\n", ""}}},
+	{"position: the client stays where it is", []change{{"../../internal/kafka/seek.go", "\tclient.SetOffsets(detour)\n\tclient.SetOffsets(target)\n", ""}}},
 }
 
 // TestPlantedBugs plants each bug and counts the seeds that the simulation needs to see it.

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
 const secondTopic = "payments"

@@ -17,7 +17,7 @@ import (
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/inbox/consumer/consumerpgx"
-	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/inbox/consumer/consumerpgx"
 	"github.com/postrider/postrider/inbox/consumer/consumertest"
-	"github.com/postrider/postrider/internal/followup"
+	"github.com/postrider/postrider/internal/base/followup"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/outboxpgx"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/internal/replaytime"
+	"github.com/postrider/postrider/internal/base/replaytime"
+	"github.com/postrider/postrider/internal/kafka/copytopic"
 )
 
 // replay sends letters to the replay topic, and waits until they have been read.

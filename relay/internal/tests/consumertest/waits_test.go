@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
 const onlyAMark = `^postrider waiting={"position":\d+,"assigned":\d+,"topic_id":"[0-9a-f]{32}","dead_letter_topic":"g.dead"}$`

@@ -23,7 +23,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/tests/leak"
 	"github.com/postrider/postrider/relay/internal/tests/testtopic"

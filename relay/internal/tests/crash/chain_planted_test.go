@@ -23,9 +23,9 @@ var chainBugs = []planted{
 	}
 	handled := false
 `}}, "TestChain$/postgres"},
-	{"offsets are committed before the handler's transaction", []change{{"../inbox/consumer/internal/keyqueue/queue.go",
+	{"offsets are committed before the handler's transaction", []change{{"../internal/backlog/queue.go",
 		"\tq.add(it)\n", "\tq.add(it)\n\tit.finished = true\n\tq.settle()\n"}}, "TestChain$/postgres"},
-	{"events of a key are handled side by side", []change{{"../inbox/consumer/internal/keyqueue/queue.go",
+	{"events of a key are handled side by side", []change{{"../internal/backlog/queue.go",
 		"name := string(it.Record.Key)\n", "name := string(it.Record.Key) + string(rune(it.offset))\n"}}, "TestChain$/postgres"},
 	{"repetitions are not told", []change{{"../inbox/consumer/attempt.go",
 		"j.fresh = !j.hasID();", "j.fresh = true;"}}, "TestChain$/postgres"},

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
 )
 
 // Flag is a command-line flag. Value is quoted for a shell, and holds no secret.

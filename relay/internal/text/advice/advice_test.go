@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/internal/base/shellquote"
 )
 
 var withFile = Invocation{Config: []Flag{{"-c", "p.yaml"}}}

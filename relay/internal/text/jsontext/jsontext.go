@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/base/jsonpath"
 )
 
 // IsUnicode reports whether JSON is UTF-8 and escapes no half of a surrogate pair. Decoders replace anything else

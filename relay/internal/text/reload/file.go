@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/internal/smallfile"
+	"github.com/postrider/postrider/internal/base/smallfile"
 )
 
 // pipe is what was read from a file that cannot be read twice, such as a shell's <(command).

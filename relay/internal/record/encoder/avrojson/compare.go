@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/avro"
 
-	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/base/jsonpath"
 	"github.com/postrider/postrider/relay/internal/text/jsontext"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/avro"
 
-	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/base/jsonpath"
 )
 
 // Schema is a parsed Avro schema. It is safe for concurrent use.

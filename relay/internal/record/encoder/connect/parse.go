@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/base/jsonpath"
 	"github.com/postrider/postrider/relay/internal/text/jsontext"
 )
 

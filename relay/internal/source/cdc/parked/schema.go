@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/internal/parkedname"
+	"github.com/postrider/postrider/internal/base/parkedname"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // ErrEncoding reports credentials that break the URL's syntax.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 var goDSN = regexp.MustCompile(`^(?s)(?:(.*)@)?(?:(tcp[46]?|unix)(?:\(([^()@?]*)\))?)?/([^/?@]*)(?:\?([^@]*))?$`)

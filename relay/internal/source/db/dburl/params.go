@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // Drivers spell one parameter as sslMode, ssl-mode or ssl_mode. The names arguments below are

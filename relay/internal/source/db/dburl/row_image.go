@@ -3,7 +3,7 @@ package dburl
 import (
 	"strings"
 
-	"github.com/postrider/postrider/internal/diagnosis"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // RowImage is the parameter of a MySQL or MariaDB URL that keeps payloads out of the binlog when rows are marked or pruned.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/internal/diagnosis"
-	"github.com/postrider/postrider/internal/pgurl"
+	"github.com/postrider/postrider/internal/base/diagnosis"
+	"github.com/postrider/postrider/internal/base/pgurl"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 )

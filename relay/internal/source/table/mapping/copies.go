@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/base/jsonpath"
 )
 
 // CopiedPaths returns the parts of the payload that another field's source also reads, relative to the payload.

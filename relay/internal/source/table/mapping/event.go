@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/base/jsonpath"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 

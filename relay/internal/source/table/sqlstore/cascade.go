@@ -3,7 +3,7 @@ package sqlstore
 import (
 	"context"
 
-	"github.com/postrider/postrider/internal/cascade"
+	"github.com/postrider/postrider/internal/inbox/cascade"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 )
