@@ -2,8 +2,8 @@ package inbox
 
 import (
 	"context"
-	"errors"
 
+	"github.com/postrider/postrider/internal/base/refusal"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -36,11 +36,4 @@ var _ Taker = (*Inbox)(nil)
 // Refused reports whether err says that the record itself cannot be accepted, so that repeating the call
 // cannot help: it has no event id, or one that cannot be recorded, or no version, or it is from before the
 // horizon.
-func Refused(err error) bool {
-	for _, refusal := range []error{ErrNoEventID, ErrEventID, ErrVersion, ErrBeforeHorizon} {
-		if errors.Is(err, refusal) {
-			return true
-		}
-	}
-	return false
-}
+func Refused(err error) bool { return refusal.Is(err) }

@@ -2,18 +2,18 @@ package inbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/refusal"
 	"github.com/postrider/postrider/outbox"
 )
 
 // ErrBeforeHorizon is what errors.Is finds when a record is older than what the inbox still remembers, so
 // that nothing tells whether its event was applied. The note is not made. Repeating the call cannot help: a
 // person compares with the database and decides.
-var ErrBeforeHorizon = errors.New("event is older than the inbox's horizon")
+var ErrBeforeHorizon = refusal.New("event is older than the inbox's horizon")
 
 const (
 	// MinAge is the least age at which Prune deletes a note.

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/postrider/postrider/internal/base/refusal"
 )
 
 // ErrNoEventID is what errors.Is finds when a record has no event id where IDSource looks. Repeating
 // the call cannot help.
-var ErrNoEventID = errors.New("record has no event id")
+var ErrNoEventID = refusal.New("record has no event id")
 
 // MissingID says what becomes of a record without an event id.
 type MissingID string

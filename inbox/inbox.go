@@ -7,12 +7,13 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/base/refusal"
 	"github.com/postrider/postrider/outbox"
 )
 
 // ErrEventID is what errors.Is finds when an event id cannot be recorded at all: empty, too long
 // for the column, or not text. The transaction is as it was. Repeating the call cannot help.
-var ErrEventID = errors.New("event id cannot be recorded")
+var ErrEventID = refusal.New("event id cannot be recorded")
 
 // ErrForeignGroup is what errors.Is finds when another group has taken the event in a table whose
 // key is the event id alone (Options.EventIDAlone).

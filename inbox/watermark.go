@@ -7,12 +7,13 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/base/refusal"
 	"github.com/postrider/postrider/outbox"
 )
 
 // ErrVersion is what errors.Is finds when a record has no version where Watermark looks, or none that is a
 // whole number of 64 bits, or no key. Repeating the call cannot help.
-var ErrVersion = errors.New("record has no version")
+var ErrVersion = refusal.New("record has no version")
 
 // Watermark is the fence for volumes at which a note per event is too much: one row a key, which holds the
 // newest version that was applied. An event is applied when its version is above that, so the table grows

@@ -9,7 +9,6 @@ import (
 	"github.com/postrider/postrider/internal/backlog"
 	"github.com/postrider/postrider/internal/backlog/failure"
 	"github.com/postrider/postrider/internal/base/health"
-	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/internal/inbox/txn"
 	"github.com/postrider/postrider/internal/kafka"
 )
@@ -46,7 +45,7 @@ type applier struct {
 func newApplier(o *Options) *applier {
 	a := &applier{Options: o, parked: newParkedTable(o), positions: newPositions(o), backoff: o.Retry.backoff()}
 	a.pool = txn.NewPool(txn.Config{DB: o.DB, Dialect: o.Dialect, TxOptions: o.TxOptions, MaxConcurrency: o.MaxConcurrency,
-		StallAfter: max(o.SlowHandler, consumerlink.MinStall), Health: &a.health, Log: o.Logger})
+		StallAfter: max(o.SlowHandler, health.MinStall), Health: &a.health, Log: o.Logger})
 	a.pool.Opening = a.opening()
 	return a
 }

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/backlog/failure"
 	"github.com/postrider/postrider/internal/base/eventtype"
-	"github.com/postrider/postrider/internal/inbox/consumerlink"
 )
 
 // These are event types as services write them.
@@ -136,7 +136,7 @@ func isRefusedAtStart[T any](t *testing.T, cause string) {
 	if err := New(Options{Handler: Types(On("T", ignore[T]))}).Run(t.Context()); err == nil || !strings.Contains(err.Error(), cause) {
 		t.Errorf("%s: got %v, want %s", reflect.TypeFor[T](), err, cause)
 	}
-	if _, err := Decode[T](Event{Payload: []byte("{}")}); !errors.As(err, new(*consumerlink.SetupError)) {
+	if _, err := Decode[T](Event{Payload: []byte("{}")}); !errors.As(err, new(*failure.SetupError)) {
 		t.Errorf("%s: Decode returned %v", reflect.TypeFor[T](), err)
 	}
 }

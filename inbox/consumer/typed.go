@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/backlog/failure"
-	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -76,7 +75,7 @@ func nameOf(t reflect.Type) (name string, err error) {
 
 func checkType[T any]() error {
 	if s := shapeOf(reflect.TypeFor[T]()); s.fault != "" {
-		return &consumerlink.SetupError{Reason: "a handler cannot read a " + s.name + ": " + s.fault}
+		return &failure.SetupError{Reason: "a handler cannot read a " + s.name + ": " + s.fault}
 	}
 	return nil
 }
@@ -171,7 +170,7 @@ func TypesOr(unknown Unknown, registrations ...Registration) Handler {
 type refuser struct{ reason string }
 
 func (r refuser) handle(context.Context, *sql.Tx, Event) error {
-	return &consumerlink.SetupError{Reason: r.reason}
+	return &failure.SetupError{Reason: r.reason}
 }
 
 // checkHandler finds wrong registrations before any event is read. A function carries no data, so it is known by its code.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/postrider/postrider/internal/base/health"
 	"github.com/postrider/postrider/internal/base/wait"
-	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/internal/position"
 	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
@@ -25,7 +24,7 @@ const (
 )
 
 // tick is a second, except in tests.
-func tick() time.Duration { return consumerlink.MinStall / 30 }
+func tick() time.Duration { return health.MinStall / 30 }
 
 // reportWaits puts what the partitions are waiting for into their offsets' metadata. It sends nothing while they advance.
 func (m *Member) reportWaits(ctx context.Context) {

@@ -4,14 +4,17 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/backlog/failure"
 	"github.com/postrider/postrider/outbox"
 )
+
+// ErrLoading ends a round, and counts as an outage.
+var ErrLoading = errors.New("it has no primary key, as while a dump is being loaded")
 
 // Server identifies one run of a database server, and the table of positions in it. On SQLite it is always zero.
 type Server struct {
@@ -41,7 +44,7 @@ func (t Table) Server(ctx context.Context, db Database) (s Server, err error) {
 			(SELECT oid::text FROM pg_database WHERE datname = current_database()) AS db, oid::text AS id FROM pg_class WHERE oid = to_regclass($1) AND (relhasindex OR relkind <> 'r')`
 		err = eachRow(ctx, db, query, []any{t.Name}, func(row map[string]string) { s = Server{Name: row["started"], Table: row["id"], Database: row["db"]} })
 		if err == nil && s.Table == "" { // A dump adds the key after the rows. Until then, the table looks as if a test had emptied it.
-			err = failure.ErrLoading
+			err = ErrLoading
 		}
 		return s, err
 	}

@@ -57,7 +57,7 @@ func within(ctx context.Context, tx *sql.Tx, run func(pgx.Tx) error) error {
 		return err
 	}
 	if !c.ran {
-		return &consumerlink.SetupError{Reason: "a pgx handler needs a consumer from consumerpgx.New, or a DB from consumerpgx.Open"}
+		return &failure.SetupError{Reason: "a pgx handler needs a consumer from consumerpgx.New, or a DB from consumerpgx.Open"}
 	}
 	return c.err
 }

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"path"
 	"strings"
-
-	"github.com/postrider/postrider/internal/inbox/consumerlink"
 )
 
 // Public marks an error of this library that comes out of a handler, and is known to quote no payload.
@@ -26,7 +24,7 @@ func Conceal(err error) error {
 	}
 	if public := new(publicError); errors.As(err, public) {
 		return &reduced{Reduce(*public).Error(), err}
-	} else if setup := new(consumerlink.SetupError); errors.As(err, &setup) {
+	} else if setup := new(SetupError); errors.As(err, &setup) {
 		return &reduced{setup.Reason, err}
 	}
 	var text string

@@ -15,8 +15,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/internal/inbox/consumerlink"
+	"github.com/postrider/postrider/internal/base/refusal"
+	"github.com/postrider/postrider/internal/position"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -31,11 +31,14 @@ var (
 // ErrRestarting ends an attempt before its handler, because the database did not answer since the event was taken.
 var ErrRestarting = errors.New("the partition is starting again")
 
-// ErrLoading ends a round, and counts as an outage.
-var ErrLoading = errors.New("it has no primary key, as while a dump is being loaded")
-
 // ErrOtherServer ends an attempt that has not reached the server of the last round.
 var ErrOtherServer = fmt.Errorf("%w, because another database server has answered", ErrRestarting)
+
+// SetupError is a mistake in the program that would fail every event. A handler that returns it stops the consumer, and the
+// event stays where it is.
+type SetupError struct{ Reason string }
+
+func (e *SetupError) Error() string { return e.Reason }
 
 // Classified is an error that is known to be the event's, whatever it wraps.
 type Classified struct {
@@ -109,9 +112,9 @@ const maxDisconnects = 10
 // Decide returns the action for a failed attempt, and the event's new history. A negative grace period never ends.
 func Decide(a Attempt, h History, now time.Time, grace time.Duration) (Action, History) {
 	switch {
-	case errors.As(a.Err, new(*consumerlink.SetupError)):
+	case errors.As(a.Err, new(*SetupError)):
 		return Stop, h
-	case errors.As(a.Err, new(*Classified)), inbox.Refused(a.Err):
+	case errors.As(a.Err, new(*Classified)), refusal.Is(a.Err):
 		return Fail, h
 	case errors.As(a.Err, new(*RetryAfter)):
 		return Delay, History{}
@@ -183,7 +186,7 @@ func (a Attempt) SuggestsFailover() bool {
 // which it may have lost its last effects. A database that is only busy or locked has answered.
 func (a Attempt) Unanswered() bool {
 	is := func(target error) bool { return errors.Is(a.Err, target) }
-	if is(ErrOtherServer) || is(ErrLoading) {
+	if is(ErrOtherServer) || is(position.ErrLoading) {
 		return true
 	} else if a.Err == nil || a.Phase > Own || is(ErrHeldUp) || is(context.Canceled) {
 		return false

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -21,17 +20,17 @@ func (s state) SQLState() string { return string(s) }
 func TestDecide_DependsOnThePhase(t *testing.T) {
 	for err, want := range map[error][Startup + 1]Action{
 		// Begin, Own, Handler, Commit, Startup
-		state("40P01"):             {Wait, Wait, Wait, Wait, Wait},
-		state("42501"):             {Wait, Wait, Wait, Wait, Fail},
-		state("57014"):             {Wait, Wait, Grace, Grace, Wait},
-		state("42P01"):             {Wait, Wait, Fail, Fail, Fail},
-		state("25P02"):             {Fail, Fail, Fail, Fail, Fail},
-		io.EOF:                     {Wait, Wait, Fail, Wait, Fail},
-		sql.ErrTxDone:              {Fail, Fail, Fail, Fail, Fail},
-		inbox.ErrBeforeHorizon:     {Fail, Fail, Fail, Fail, Fail},
-		ErrSilent:                  {Wait, Wait, Wait, Wait, Wait},
-		ErrPoolFull:                {Requeue, Requeue, Requeue, Requeue, Requeue},
-		&consumerlink.SetupError{}: {Stop, Stop, Stop, Stop, Stop},
+		state("40P01"):         {Wait, Wait, Wait, Wait, Wait},
+		state("42501"):         {Wait, Wait, Wait, Wait, Fail},
+		state("57014"):         {Wait, Wait, Grace, Grace, Wait},
+		state("42P01"):         {Wait, Wait, Fail, Fail, Fail},
+		state("25P02"):         {Fail, Fail, Fail, Fail, Fail},
+		io.EOF:                 {Wait, Wait, Fail, Wait, Fail},
+		sql.ErrTxDone:          {Fail, Fail, Fail, Fail, Fail},
+		inbox.ErrBeforeHorizon: {Fail, Fail, Fail, Fail, Fail},
+		ErrSilent:              {Wait, Wait, Wait, Wait, Wait},
+		ErrPoolFull:            {Requeue, Requeue, Requeue, Requeue, Requeue},
+		&SetupError{}:          {Stop, Stop, Stop, Stop, Stop},
 	} {
 		for phase, want := range want {
 			if got, _ := Decide(Attempt{Dialect: outbox.Postgres, Phase: Phase(phase), Err: err}, History{}, time.Now(), time.Minute); got != want {

@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// MinStall is the shortest wait that counts as a stall, however low Options.SlowHandler is. Only tests change it.
+var MinStall = 30 * time.Second
+
 // logEvery is how often one problem is worth a line in the log.
 const logEvery = time.Minute
 

@@ -4,18 +4,11 @@ package consumerlink
 import (
 	"context"
 	"database/sql"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/outbox"
 )
-
-// SetupError is a mistake in the program that would fail every event. A handler that returns it stops the consumer, and the
-// event stays where it is.
-type SetupError struct{ Reason string }
-
-func (e *SetupError) Error() string { return e.Reason }
 
 // Pool is the driver of a *sql.DB that exists only to borrow connections from a service's own pool. The consumer closes
 // such a DB.
@@ -37,9 +30,6 @@ type Beginner interface {
 
 // Probe fails unless PostgreSQL has a transaction that can commit. A driver that knows as much need not send it.
 const Probe = "SAVEPOINT postrider_probe"
-
-// MinStall is the shortest wait that counts as a stall, however low Options.SlowHandler is. Only tests change it.
-var MinStall = 30 * time.Second
 
 // Direct is a consumer without Kafka.
 type Direct struct {

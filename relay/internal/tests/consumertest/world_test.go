@@ -23,7 +23,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/internal/inbox/consumerlink"
+	"github.com/postrider/postrider/internal/base/health"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/tests/leak"
 	"github.com/postrider/postrider/relay/internal/tests/testtopic"
@@ -31,7 +31,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	consumerlink.MinStall = 1500 * time.Millisecond
+	health.MinStall = 1500 * time.Millisecond
 	goleak.VerifyTestMain(m, leak.IgnoreFakeBroker())
 }
 

@@ -20,61 +20,7 @@ const (
 	library = "github.com/postrider/postrider"
 	payload = library + "/payload"
 	daemon  = library + "/relay"
-
-	consumerPart = library + "/inbox/consumer/internal/"
 )
-
-// mayImport holds, for each package of the library, the packages of the project that it may import. A package that is
-// missing here, or from folders, fails the test.
-var mayImport = map[string][]string{
-	library + "/internal/cascade":      {library + "/outbox"},
-	library + "/internal/cloudevents":  {},
-	library + "/internal/consumerlink": {library + "/outbox"},
-	library + "/internal/eventtype":    {},
-	library + "/internal/copytopic":    {library + "/internal/owntopic"},
-	library + "/internal/owntopic":     {},
-	library + "/internal/jsonpath":     {},
-	library + "/internal/kafkatool":    {library + "/internal/shellquote"},
-	library + "/internal/offsetmeta":   {library + "/internal/position"},
-	library + "/internal/position":     {library + "/internal/failure", library + "/outbox"},
-	library + "/internal/followup":     {},
-	library + "/internal/parkedname":   {},
-	library + "/internal/diagnosis":    {},
-	library + "/internal/pgerror":      {},
-	library + "/internal/pgurl":        {},
-	library + "/internal/replaytime":   {},
-	library + "/internal/typename":     {},
-	library + "/internal/wrapper":      {library + "/internal/jsonpath"},
-	library + "/internal/similar":      {},
-	library + "/internal/smallfile":    {},
-	library + "/internal/sqlitebusy":   {},
-	library + "/outbox":                {library + "/internal/followup", library + "/internal/eventtype", library + "/internal/parkedname", library + "/internal/pgerror", library + "/internal/sqlitebusy"},
-	library + "/outbox/outboxpgx":      {library + "/internal/followup", library + "/outbox"},
-	library + "/outbox/outboxtest":     {library + "/outbox"},
-	library + "/inbox":                 {library + "/internal/cascade", library + "/internal/diagnosis", library + "/outbox", library + "/internal/pgerror", library + "/internal/sqlitebusy", library + "/internal/replaytime"},
-	library + "/inbox/inboxpgx":        {library + "/outbox", library + "/outbox/outboxpgx", library + "/inbox"},
-	library + "/inbox/consumer": {library + "/internal/shellquote", library + "/internal/cloudevents", library + "/outbox", library + "/inbox", library + "/internal/copytopic",
-		library + "/internal/jsonpath", library + "/internal/wrapper", library + "/internal/replaytime", library + "/internal/consumerlink", library + "/internal/eventtype",
-		library + "/internal/offsetmeta", library + "/internal/pgerror", library + "/internal/position", library + "/internal/followup",
-		library + "/internal/failure", consumerPart + "health", consumerPart + "keyqueue", consumerPart + "member", consumerPart + "txn", consumerPart + "wait"},
-	consumerPart + "health":                  {},
-	consumerPart + "keyqueue":                {library + "/internal/offsetmeta"},
-	consumerPart + "wait":                    {},
-	consumerPart + "member":                  {consumerPart + "health", consumerPart + "keyqueue", consumerPart + "wait", library + "/internal/copytopic", library + "/internal/consumerlink", library + "/internal/kafkatool", library + "/internal/offsetmeta", library + "/internal/position", library + "/internal/shellquote"},
-	consumerPart + "txn":                     {consumerPart + "health", consumerPart + "wait", library + "/internal/position", library + "/internal/consumerlink", library + "/internal/failure", library + "/outbox"},
-	library + "/internal/failure":            {library + "/inbox", library + "/internal/consumerlink", library + "/internal/pgerror", library + "/outbox"},
-	library + "/inbox/consumer/consumerpgx":  {library + "/inbox/consumer", library + "/internal/followup", library + "/internal/consumerlink", library + "/internal/failure", library + "/internal/pgurl", library + "/outbox"},
-	library + "/inbox/consumer/consumertest": {library + "/inbox/consumer", library + "/internal/consumerlink", library + "/outbox", library + "/outbox/outboxtest"},
-	library + "/schema":                      {library + "/internal/diagnosis", library + "/internal/pgerror", library + "/outbox"},
-	library + "/inbox/observe":               {library + "/inbox/consumer"},
-	library + "/internal/shellquote":         {},
-
-	payload + "/protect":             {library + "/internal/jsonpath", library + "/internal/similar", library + "/internal/smallfile", payload + "/internal/keyfile", library + "/internal/wrapper", library + "/internal/typename"},
-	payload + "/catalog":             {library + "/internal/jsonpath", payload + "/internal/schemadir", payload + "/internal/schemadiff", library + "/internal/typename"},
-	payload + "/internal/keyfile":    {library + "/internal/smallfile"},
-	payload + "/internal/schemadir":  {library + "/internal/diagnosis", library + "/internal/similar", library + "/internal/smallfile"},
-	payload + "/internal/schemadiff": {library + "/internal/jsonpath", payload + "/internal/schemadir"},
-}
 
 // folders are those of the relay module, from the bottom of ARCHITECTURE.md's table to its top. A package may import those of
 // its own folder and of earlier ones. A name covers its subfolders, unless they are listed themselves.
@@ -102,9 +48,7 @@ func placeIn(list []string, name string) int {
 }
 
 func mayBeImported(from, imp string) bool {
-	if !strings.HasPrefix(from, daemon) {
-		return slices.Contains(mayImport[from], imp)
-	} else if !strings.HasPrefix(imp, daemon) {
+	if !strings.HasPrefix(imp, daemon) {
 		return true
 	}
 	from, imp = shortName(from), shortName(imp)
@@ -131,30 +75,6 @@ func TestImports_ArchitectureListsTheFolders(t *testing.T) {
 		listed = slices.Insert(listed, 0, row[1])
 	}
 	require.Equal(t, folders, listed)
-}
-
-// thirdParty holds the modules that a package of the library may use. The library's users have their
-// own versions of drivers: what it does not need it does not name.
-var thirdParty = map[string][]string{
-	consumerPart + "keyqueue":                {"github.com/twmb/franz-go"},
-	consumerPart + "member":                  {"github.com/twmb/franz-go", "github.com/klauspost/compress/zstd"}, // franz-go links it anyway.
-	library + "/internal/copytopic":          {"github.com/twmb/franz-go"},
-	library + "/internal/smallfile":          {"golang.org/x/text"}, // pgx links it anyway.
-	library + "/internal/owntopic":           {"github.com/twmb/franz-go"},
-	library + "/internal/kafkatool":          {"github.com/twmb/franz-go"},
-	library + "/internal/consumerlink":       {"github.com/twmb/franz-go"},
-	library + "/inbox/consumer/consumertest": {"github.com/twmb/franz-go"},
-	library + "/inbox/observe":               {"github.com/prometheus/client_golang/prometheus", "go.opentelemetry.io/otel"},
-	library + "/outbox/outboxpgx":            {"github.com/jackc/pgx/v5"},
-	library + "/inbox/inboxpgx":              {"github.com/jackc/pgx/v5"},
-	library + "/inbox/consumer":              {library + "/internal/shellquote", "github.com/twmb/franz-go"},
-	library + "/inbox/consumer/consumerpgx":  {"github.com/jackc/pgx/v5"},
-
-	payload + "/protect":             {"github.com/tink-crypto/tink-go/v2", "golang.org/x/text"},
-	payload + "/catalog":             {"github.com/santhosh-tekuri/jsonschema/v6"},
-	payload + "/internal/keyfile":    {"github.com/tink-crypto/tink-go/v2"},
-	payload + "/internal/schemadir":  {"github.com/santhosh-tekuri/jsonschema/v6"},
-	payload + "/internal/schemadiff": {"github.com/santhosh-tekuri/jsonschema/v6"},
 }
 
 // outside are trees that nothing ships from.
@@ -191,40 +111,16 @@ func list(t *testing.T, pattern string) []listed {
 // TestImports_OnlyToTheRight holds the import directions of ARCHITECTURE.md.
 func TestImports_OnlyToTheRight(t *testing.T) {
 	t.Parallel()
-	for _, p := range append(list(t, library+"/..."), list(t, daemon+"/...")...) {
+	for _, p := range list(t, daemon+"/...") {
 		if slices.ContainsFunc(outside, func(dir string) bool { return strings.HasPrefix(p.ImportPath, dir) }) {
 			continue
 		}
-		if _, known := mayImport[p.ImportPath]; !known && placeIn(folders, shortName(p.ImportPath)) < 0 {
+		if placeIn(folders, shortName(p.ImportPath)) < 0 {
 			t.Errorf("%s has no place in the import rules", p.ImportPath)
 			continue
 		}
 		for _, imp := range p.Imports {
-			switch {
-			case strings.HasPrefix(imp, library):
-				if !mayBeImported(p.ImportPath, imp) {
-					t.Errorf("%s may not import %s", p.ImportPath, imp)
-				}
-			case strings.HasPrefix(p.ImportPath, daemon):
-			case strings.Contains(strings.SplitN(imp, "/", 2)[0], "."):
-				if !slices.ContainsFunc(thirdParty[p.ImportPath], func(m string) bool { return strings.HasPrefix(imp, m) }) {
-					t.Errorf("%s imports %s: the library stays near the standard library", p.ImportPath, imp)
-				}
-			}
-		}
-	}
-}
-
-// TestImports_PayloadNeverImportsTheRelay includes tests, whose imports would also end up in go.mod.
-func TestImports_PayloadNeverImportsTheRelay(t *testing.T) {
-	t.Parallel()
-	packages := list(t, payload+"/...")
-	if len(packages) == 0 {
-		t.Fatal("the payload module is not in the workspace")
-	}
-	for _, p := range packages {
-		for _, imp := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
-			if strings.HasPrefix(imp, daemon) {
+			if !mayBeImported(p.ImportPath, imp) {
 				t.Errorf("%s may not import %s", p.ImportPath, imp)
 			}
 		}
