@@ -17,7 +17,7 @@ import (
 //
 // # Invariants
 //
-//  1. An item is done only after a confirmed COMMIT, or once its copy is both in another topic and in the parked table.
+//  1. A delivery is done only after a confirmed COMMIT, or once its copy is both in another topic and in the parked table.
 //  2. Only an attempt with one event can count against that event. A batch that fails is split instead.
 //  3. failure.Decide alone says what an error means.
 //  4. After a COMMIT with an unknown outcome, finding the inbox row is not enough: that transaction must write too.
@@ -53,7 +53,7 @@ func newApplier(o *Options) *applier {
 func (a *applier) Acquire(stop <-chan struct{}) (release func()) { return a.pool.Acquire(stop) }
 
 // Admit keeps copies out of batches, and delays those of a retry topic.
-func (a *applier) Admit(it *backlog.Item) {
+func (a *applier) Admit(it *backlog.Delivery) {
 	if a.isOwnTopic(it.Record.Topic) {
 		it.Solo, it.Origin = true, originOf(it.Record)
 	}
@@ -73,19 +73,19 @@ func (a *applier) Admit(it *backlog.Item) {
 func (a *applier) Apply(runs []kafka.Run) {
 	var b batch
 	var free map[[2]string]bool
-	several := len(runs) > 1 || len(runs[0].Items) > 1
+	several := len(runs) > 1 || len(runs[0].Deliveries) > 1
 	if several {
 		free = a.freeKeys(runs)
 	}
 	for _, r := range runs {
-		for _, it := range r.Items {
-			j := a.read(r.From, it)
-			j.doubts = r.Doubts
-			if several && (j.invalid != nil || a.mayBeParked(j) && !free[j.parkedKey()]) {
+		for _, it := range r.Deliveries {
+			d := a.read(r.From, it)
+			d.doubts = r.Doubts
+			if several && (d.invalid != nil || a.mayBeParked(d) && !free[d.parkedKey()]) {
 				it.Solo = true
 				break
 			}
-			b = append(b, j)
+			b = append(b, d)
 		}
 	}
 	began := time.Now()
@@ -110,18 +110,18 @@ func (a *applier) concludeBatch(b batch, result failure.Attempt, took time.Durat
 		action, _ = failure.Decide(result, failure.History{}, time.Now(), a.TimeoutGrace)
 		a.Logger.Debug("batch failed; splitting it", "events", len(b), "error", b.reduce(result.Err))
 	}
-	oneFailed := (action == failure.Fail || action == failure.Delay) && slices.ContainsFunc(b, func(j *job) bool { return j.handlerFailed })
-	for _, j := range b {
+	oneFailed := (action == failure.Fail || action == failure.Delay) && slices.ContainsFunc(b, func(d *delivery) bool { return d.handlerFailed })
+	for _, d := range b {
 		switch {
-		case j.committed:
-			a.succeed(j, took)
-		case j.handlerFailed && action == failure.Delay:
-			a.conclude(j, result, took)
+		case d.committed:
+			a.succeed(d, took)
+		case d.handlerFailed && action == failure.Delay:
+			a.conclude(d, result, took)
 		case action != failure.Requeue:
-			j.rollbacks++
-			j.item.Solo = !oneFailed || j.handlerFailed || j.rollbacks >= 3
+			d.rollbacks++
+			d.queued.Solo = !oneFailed || d.handlerFailed || d.rollbacks >= 3
 		case a.health.Count(health.Pool) > 0: // A pool that is merely busy is not worth a report.
-			j.explainWait(waitKind(action, result.Err), result.Err)
+			d.explainWait(waitKind(action, result.Err), result.Err)
 		}
 	}
 }

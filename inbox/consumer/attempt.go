@@ -21,29 +21,29 @@ import (
 // attempt is one try at one or more events, in one transaction. Only a pipeline may use one for each.
 type attempt struct {
 	*applier
-	tx    *txn.Tx
-	jobs  batch
-	limit time.Duration // How long one event may hold up other keys, or zero if there are none.
-	slow  *time.Timer   // It enforces the limit.
+	tx         *txn.Tx
+	deliveries batch
+	limit      time.Duration // How long one event may hold up other keys, or zero if there are none.
+	slow       *time.Timer   // It enforces the limit.
 
-	handled bool     // A handler has begun, and may be what has broken the connection.
-	witness *job     // The fence's record of this event shows whether the transaction has committed.
-	marked  []string // See unfinished.go.
+	handled bool      // A handler has begun, and may be what has broken the connection.
+	witness *delivery // The fence's record of this event shows whether the transaction has committed.
+	marked  []string  // See unfinished.go.
 
 	serverChecked bool // See server.go.
 }
 
-// attempt applies events, and marks the jobs that it has committed.
+// attempt applies events, and marks the deliveries that it has committed.
 func (a *applier) attempt(b batch, severalKeys bool) failure.Attempt {
-	t := &attempt{applier: a, jobs: b}
+	t := &attempt{applier: a, deliveries: b}
 	result := a.pool.Run(b[0].from.Ctx, rowLocks{a, b}, func(ctx context.Context, tx *txn.Tx) error {
 		t.tx = tx
 		if len(b) == 1 { // The span of a single event covers its whole transaction.
 			return a.Hooks.observe(ctx, b, t.run)
 		}
-		for i, j := range b[1:] {
-			if j.from != b[i].from {
-				defer context.AfterFunc(j.from.Ctx, func() { tx.Abort(context.Canceled) })()
+		for i, d := range b[1:] {
+			if d.from != b[i].from {
+				defer context.AfterFunc(d.from.Ctx, func() { tx.Abort(context.Canceled) })()
 			}
 		}
 		if severalKeys && a.BatchHandler == nil { // A BatchHandler's time belongs to no single event.
@@ -60,20 +60,20 @@ func (a *applier) attempt(b batch, severalKeys bool) failure.Attempt {
 }
 
 func (t *attempt) run(ctx context.Context) error {
-	if err := t.findBareIDs(ctx, t.jobs); err != nil {
+	if err := t.findBareIDs(ctx, t.deliveries); err != nil {
 		return err
 	}
-	if len(t.jobs) == 1 {
-		if err := t.jobs[0].partlyApplied; err != nil {
+	if len(t.deliveries) == 1 {
+		if err := t.deliveries[0].partlyApplied; err != nil {
 			return err
 		}
-		if parked, err := t.checkParking(ctx, t.jobs[0]); parked || err != nil {
+		if parked, err := t.checkParking(ctx, t.deliveries[0]); parked || err != nil {
 			return err
 		}
 	}
 	// A pipeline's error names neither the event nor the step, so the same work is then repeated statement by statement.
 	err := t.pipeline(ctx)
-	if err == nil || errors.As(err, new(*failure.RetryAfter)) || len(t.jobs) > t.Batch {
+	if err == nil || errors.As(err, new(*failure.RetryAfter)) || len(t.deliveries) > t.Batch {
 		return err
 	}
 	if err := t.checkForEnd(ctx, t.apply(ctx)); err != nil {
@@ -86,43 +86,43 @@ func (t *attempt) run(ctx context.Context) error {
 		t.record(0, err)
 		return err
 	}
-	t.record(len(t.jobs), nil)
-	t.duplicates.Store(slices.ContainsFunc(t.jobs, func(j *job) bool { return !j.fresh }))
+	t.record(len(t.deliveries), nil)
+	t.duplicates.Store(slices.ContainsFunc(t.deliveries, func(d *delivery) bool { return !d.fresh }))
 	return t.findUnfinished(ctx)
 }
 
-// record marks the first jobs as committed. If err leaves the outcome of the others unknown, they are in doubt.
+// record marks the first deliveries as committed. If err leaves the outcome of the others unknown, they are in doubt.
 func (t *attempt) record(committed int, err error) {
 	unknown := err != nil && t.tx.Outcome(err).MayHaveCommitted()
-	for i, j := range t.jobs {
-		j.committed, j.inDoubt = i < committed, j.inDoubt || unknown
+	for i, d := range t.deliveries {
+		d.committed, d.inDoubt = i < committed, d.inDoubt || unknown
 	}
 }
 
 // apply deduplicates the events, and runs the handler for those that are new.
 func (t *attempt) apply(ctx context.Context) error {
-	if j := t.jobs[0]; j.wasParked {
-		if err := t.unpark(ctx, j); err != nil || j.discard || j.release {
+	if d := t.deliveries[0]; d.wasParked {
+		if err := t.unpark(ctx, d); err != nil || d.discard || d.release {
 			return err
 		}
 	}
-	if len(t.jobs) == 1 {
-		return t.applyOne(ctx, t.jobs)
+	if len(t.deliveries) == 1 {
+		return t.applyOne(ctx, t.deliveries)
 	}
 	if err := t.tx.Begin(ctx); err != nil {
 		return err
 	}
-	todo, perCall, step := t.jobs, 1, t.applyOne
+	todo, perCall, step := t.deliveries, 1, t.applyOne
 	if taker, ok := t.Fence.(inbox.Taker); ok { // One statement deduplicates them all.
 		var tx outbox.Tx = t.tx.SQL
-		if amended, ok := t.rows().(rowTx); ok && slices.ContainsFunc(t.jobs, t.usesInbox) {
+		if amended, ok := t.rows().(rowTx); ok && slices.ContainsFunc(t.deliveries, t.usesInbox) {
 			tx = amended
 		}
-		fresh, err := taker.Take(ctx, tx, t.jobs.records())
+		fresh, err := taker.Take(ctx, tx, t.deliveries.records())
 		if err != nil {
 			return fmt.Errorf("deduplicate events: %w", err)
 		}
-		if todo, step = t.jobs.keepFresh(fresh), t.handle; t.BatchHandler != nil {
+		if todo, step = t.deliveries.keepFresh(fresh), t.handle; t.BatchHandler != nil {
 			perCall = t.Batch
 		}
 	}
@@ -139,12 +139,12 @@ func (t *attempt) apply(ctx context.Context) error {
 
 // applyOne lets the fence decide whether the handler runs for a single event.
 func (t *attempt) applyOne(ctx context.Context, one batch) (err error) {
-	j := one[0]
-	if j.fresh = !j.hasID(); j.fresh {
+	d := one[0]
+	if d.fresh = !d.hasID(); d.fresh {
 		return t.handle(ctx, one)
 	}
 	var tx outbox.Tx = t.tx
-	if _, businessKey := t.Fence.(*inbox.BusinessKey); t.remembers(j) {
+	if _, businessKey := t.Fence.(*inbox.BusinessKey); t.remembers(d) {
 		tx = t.rows()
 	} else if !businessKey { // A user's own fence may expect a *sql.Tx.
 		if err := t.tx.Begin(ctx); err != nil {
@@ -153,12 +153,12 @@ func (t *attempt) applyOne(ctx context.Context, one batch) (err error) {
 		tx = t.tx.SQL
 	}
 	handled := false
-	j.fresh, err = t.Fence.Apply(ctx, tx, j.record, func(ctx context.Context) error {
-		j.unapplied, handled = true, true
+	d.fresh, err = t.Fence.Apply(ctx, tx, d.record, func(ctx context.Context) error {
+		d.unapplied, handled = true, true
 		return t.handle(ctx, one)
 	})
 	// A fence may take the handler's error for a duplicate, or fail because of what the handler did to the transaction.
-	if j.handlerFailed = handled && err != nil; j.handlerFailed {
+	if d.handlerFailed = handled && err != nil; d.handlerFailed {
 		t.tx.Enter(failure.Handler)
 	}
 	return err
@@ -202,13 +202,13 @@ func (t *attempt) handle(ctx context.Context, b batch) error {
 }
 
 // hasLastingID reports whether the inbox has the event under its producer's id. Other ids can stand for several events.
-func (a *applier) hasLastingID(j *job) bool {
-	return a.usesInbox(j) && (a.ID.Missing != inbox.IDFromPosition || j.event.ID != positionID(j.record))
+func (a *applier) hasLastingID(d *delivery) bool {
+	return a.usesInbox(d) && (a.ID.Missing != inbox.IDFromPosition || d.event.ID != positionID(d.record))
 }
 
 // guard runs the user's code under HandlerTimeout, and turns a panic into an error.
-func (a *applier) guard(ctx context.Context, first *job, f func(context.Context) error) (err error) {
-	if first.from.Suspects(first.item.Record.Offset) {
+func (a *applier) guard(ctx context.Context, first *delivery, f func(context.Context) error) (err error) {
+	if first.from.Suspects(first.queued.Record.Offset) {
 		a.log(first).Info("handling one of the first events after a restart or takeover; if the process keeps dying, suspect it")
 	}
 	if a.HandlerTimeout > 0 {
@@ -250,13 +250,13 @@ func panicPlace() string {
 // the primary, and PostgreSQL waits for its standby only in a transaction that wrote. An INSERT that violates the key is such
 // a write, needs no other privilege, and leaves nothing behind. The other fences write for every duplicate anyway.
 func (t *attempt) confirm(ctx context.Context) error {
-	i := slices.IndexFunc(t.jobs, func(j *job) bool { return j.inDoubt && !j.fresh })
+	i := slices.IndexFunc(t.deliveries, func(d *delivery) bool { return d.inDoubt && !d.fresh })
 	fence, ok := t.Fence.(claimer)
 	if i < 0 || !ok || t.Dialect != outbox.Postgres {
 		return nil
 	}
 	return t.undone(ctx, func() (err error) {
-		if claim := fence.Claim(t.jobs[i : i+1].records()); len(claim) > 0 {
+		if claim := fence.Claim(t.deliveries[i : i+1].records()); len(claim) > 0 {
 			if _, err = t.tx.ExecContext(ctx, claim[0].Query, claim[0].Args...); failure.HasSQLState(err, "23505") {
 				return nil
 			}

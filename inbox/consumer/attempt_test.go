@@ -34,8 +34,8 @@ func TestGuard_NoLineAfterTheEnd(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			lines := 0
 			c := &applier{Options: &Options{SlowHandler: time.Minute, Logger: slog.New(slowLog{lines: &lines})}}
-			j := &job{from: &kafka.Partition{}, item: &backlog.Item{Record: &kgo.Record{}}}
-			if err := c.guard(t.Context(), j, func(context.Context) error { time.Sleep(took); return nil }); err != nil {
+			d := &delivery{from: &kafka.Partition{}, queued: &backlog.Delivery{Record: &kgo.Record{}}}
+			if err := c.guard(t.Context(), d, func(context.Context) error { time.Sleep(took); return nil }); err != nil {
 				t.Fatal(err)
 			}
 			atEnd := lines

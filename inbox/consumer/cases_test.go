@@ -54,10 +54,10 @@ func TestNamesAndLimits_AreThoseOfTheSharedCases(t *testing.T) {
 		}
 	}
 
-	j := o.read(nil, backlog.NewItem(&kgo.Record{}))
-	j.unapplied = true
+	d := o.read(nil, backlog.NewDelivery(&kgo.Record{}))
+	d.unapplied = true
 	var headers []string
-	for _, h := range newApplier(&o).newCopy(j, errors.New("failed"), 0).Record.Headers {
+	for _, h := range newApplier(&o).newCopy(d, errors.New("failed"), 0).Record.Headers {
 		headers = append(headers, h.Key)
 	}
 	if !slices.Equal(headers, cases.Headers) || cases.Replay["discard"] != HeaderReplayDiscard || cases.Replay["release"] != HeaderReplayRelease {

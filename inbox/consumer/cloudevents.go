@@ -67,9 +67,9 @@ func sourcedID(e Event) string {
 // the handler's transaction, whose snapshot it would start.
 func (a *applier) findBareIDs(ctx context.Context, b batch) error {
 	var args []any
-	for _, j := range b {
-		if j.bareID != "" && isParkable(j.event.ID) && isParkable(j.bareID) {
-			args = append(args, j.bareID)
+	for _, d := range b {
+		if d.bareID != "" && isParkable(d.event.ID) && isParkable(d.bareID) {
+			args = append(args, d.bareID)
 		}
 	}
 	if len(args) == 0 {
@@ -86,9 +86,9 @@ func (a *applier) findBareIDs(ctx context.Context, b batch) error {
 	if err != nil {
 		return fmt.Errorf("look up events in inbox_events: %w", err)
 	}
-	for _, j := range b {
-		if j.bareID != "" && slices.Contains(stored, j.bareID) {
-			j.record.EventID = j.bareID
+	for _, d := range b {
+		if d.bareID != "" && slices.Contains(stored, d.bareID) {
+			d.record.EventID = d.bareID
 		}
 	}
 	return nil

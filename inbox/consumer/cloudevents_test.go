@@ -24,9 +24,9 @@ func TestUnwrapLeavesIdentifiableEnvelopesOfOtherProducers(t *testing.T) {
 	} {
 		record := &kgo.Record{Value: []byte(c.value), Headers: []kgo.RecordHeader{
 			{Key: "content-type", Value: []byte("Application/CloudEvents+JSON; charset=UTF-8")}, {Key: c.header, Value: []byte("e1")}}}
-		j := (&Options{ID: c.ids}).read(nil, backlog.NewItem(record))
-		if (j.invalid != nil) != (c.want == "") || j.invalid == nil && (j.event.ID != "e1" || string(j.event.Payload) != c.want) {
-			t.Errorf("%s: got id %q, payload %s, error %v", name, j.event.ID, j.event.Payload, j.invalid)
+		d := (&Options{ID: c.ids}).read(nil, backlog.NewDelivery(record))
+		if (d.invalid != nil) != (c.want == "") || d.invalid == nil && (d.event.ID != "e1" || string(d.event.Payload) != c.want) {
+			t.Errorf("%s: got id %q, payload %s, error %v", name, d.event.ID, d.event.Payload, d.invalid)
 		}
 	}
 }

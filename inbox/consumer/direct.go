@@ -24,26 +24,26 @@ func init() {
 	}
 	defaults := &Options{TypeHeaders: defaultTypeHeaders, standardInbox: true}
 	consumerlink.Identify = func(r *kgo.Record) consumerlink.Identity {
-		j := defaults.read(nil, &backlog.Item{Record: r})
-		return consumerlink.Identity{ID: j.event.ID, BareID: j.bareID, Type: j.event.Type}
+		d := defaults.read(nil, &backlog.Delivery{Record: r})
+		return consumerlink.Identity{ID: d.event.ID, BareID: d.bareID, Type: d.event.Type}
 	}
 }
 
 // deliver takes a record through a crash before the commit, a successful attempt, and a crash before the offset's commit.
 func (a *applier) deliver(ctx context.Context, r *kgo.Record) error {
-	j := a.read(&kafka.Partition{Ctx: ctx}, backlog.NewItem(r))
-	err := j.invalid
+	d := a.read(&kafka.Partition{Ctx: ctx}, backlog.NewDelivery(r))
+	err := d.invalid
 	for _, step := range []func(*attempt, context.Context) error{(*attempt).apply, (*attempt).run, (*attempt).run} {
 		if err == nil {
-			err = a.pool.Run(ctx, rowLocks{a, batch{j}}, func(ctx context.Context, tx *txn.Tx) error {
-				return step(&attempt{applier: a, tx: tx, jobs: batch{j}}, ctx)
+			err = a.pool.Run(ctx, rowLocks{a, batch{d}}, func(ctx context.Context, tx *txn.Tx) error {
+				return step(&attempt{applier: a, tx: tx, deliveries: batch{d}}, ctx)
 			}).Err
 		}
 	}
-	if err == nil && j.fresh {
+	if err == nil && d.fresh {
 		return errors.New("a duplicate was applied again; check Options.Fence and Options.ID")
-	} else if err == nil && j.skippedType != "" {
-		a.reportSkip(j)
+	} else if err == nil && d.skippedType != "" {
+		a.reportSkip(d)
 	}
 	return err
 }

@@ -74,7 +74,7 @@ func (t *attempt) checkForEnd(ctx context.Context, result error) error {
 // of its statements can have run.
 func (t *attempt) afterEnd(ctx context.Context, result error, closed bool) error {
 	committed, err := t.hasCommitted(ctx, closed)
-	switch shown := t.jobs.reduce(result); {
+	switch shown := t.deliveries.reduce(result); {
 	case err != nil:
 		result = fmt.Errorf("the transaction ended in the handler, and its outcome is unknown; repair the data: %w", errors.Join(shown, err))
 	case committed && result != nil:
@@ -92,9 +92,9 @@ func (t *attempt) afterEnd(ctx context.Context, result error, closed bool) error
 		return nil
 	}
 	result = partlyApplied(result)
-	for _, j := range t.jobs {
-		if j.fresh || j == t.witness {
-			j.partlyApplied, j.handlerFailed = result, true
+	for _, d := range t.deliveries {
+		if d.fresh || d == t.witness {
+			d.partlyApplied, d.handlerFailed = result, true
 		}
 	}
 	return result

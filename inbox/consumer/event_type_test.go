@@ -18,7 +18,7 @@ func eventOf(o Options, value string, headers ...string) Event {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: headers[i], Value: []byte(headers[i+1])})
 	}
 	o = o.withDefaults()
-	return o.read(nil, backlog.NewItem(record)).event
+	return o.read(nil, backlog.NewDelivery(record)).event
 }
 
 func handles(t *testing.T, eventType string, e Event) {

@@ -67,36 +67,36 @@ func numbered(d outbox.Dialect, query string) string {
 
 // checkParking returns true for a redelivered event that is already parked, and an error for one that must be parked
 // without running its handler.
-func (t *attempt) checkParking(ctx context.Context, j *job) (parked bool, err error) {
-	if j.discard {
+func (t *attempt) checkParking(ctx context.Context, d *delivery) (parked bool, err error) {
+	if d.discard {
 		return false, nil
-	} else if j.invalid != nil {
-		return false, j.invalid
+	} else if d.invalid != nil {
+		return false, d.invalid
 	}
 	positions := t.member.Rows() // They come first, or the original could be parked and passed after the lookup.
-	parked, behind, err := t.lookUpParked(ctx, j)
-	t.dateCopy(j)
+	parked, behind, err := t.lookUpParked(ctx, d)
+	t.dateCopy(d)
 	var reason error
 	switch {
-	case err == nil && t.awaitsOriginal(ctx, j, positions):
+	case err == nil && t.awaitsOriginal(ctx, d, positions):
 		reason = classify(ClassBehind, errAwaitsOriginal)
 	case err == nil && behind:
 		reason = classify(ClassBehind, errors.New("an earlier event of its key is parked"))
-	case err == nil && j.wasParked && !t.member.IsSource(j.event.Topic) && !t.isOwnTopic(j.event.Topic):
+	case err == nil && d.wasParked && !t.member.IsSource(d.event.Topic) && !t.isOwnTopic(d.event.Topic):
 		reason = Permanent(fmt.Errorf("the event is from topic %q, which this member of the group does not read; "+
-			"replay it while only members that read that topic are running, and give consumers with different topics different groups", j.event.Topic))
+			"replay it while only members that read that topic are running, and give consumers with different topics different groups", d.event.Topic))
 	case parked:
-		t.log(j).Info("another copy of a parked event was dropped; only its retry or the replay of its dead letter applies it",
+		t.log(d).Info("another copy of a parked event was dropped; only its retry or the replay of its dead letter applies it",
 			"next", "postrider inbox blocked --group "+shellquote.Word(t.Group))
 		return true, err
 	default:
 		return false, err
 	}
 	// After a later prune, the inbox could no longer tell whether the event is new, so it is asked now and rolled back.
-	if !j.unapplied && t.usesInbox(j) {
-		if j.unapplied, err = t.Fence.Apply(ctx, t.rows(), j.record, doNothing); err != nil && !errors.Is(err, inbox.ErrEventID) {
+	if !d.unapplied && t.usesInbox(d) {
+		if d.unapplied, err = t.Fence.Apply(ctx, t.rows(), d.record, doNothing); err != nil && !errors.Is(err, inbox.ErrEventID) {
 			return false, err
-		} else if err == nil && !j.unapplied { // It is a duplicate, whatever has happened to its key since.
+		} else if err == nil && !d.unapplied { // It is a duplicate, whatever has happened to its key since.
 			return false, nil
 		}
 	}
@@ -105,50 +105,50 @@ func (t *attempt) checkParking(ctx context.Context, j *job) (parked bool, err er
 
 // dateCopy sets the time that is compared with the inbox's horizon. A copy's own timestamp would make an event whose inbox
 // row was pruned look new. But one that was new when it was parked, and still is parked, cannot have been applied.
-func (a *applier) dateCopy(j *job) {
-	if j.wasParked && j.parkedAsNew && j.hasRow && a.usesInbox(j) {
-		j.record.Time = time.Now()
-	} else if j.wasParked {
-		j.record.Time = j.originTime
+func (a *applier) dateCopy(d *delivery) {
+	if d.wasParked && d.parkedAsNew && d.hasRow && a.usesInbox(d) {
+		d.record.Time = time.Now()
+	} else if d.wasParked {
+		d.record.Time = d.originTime
 	}
 }
 
 // insertParked adds an event's row if it is missing, and waits for any other transaction that is changing it.
-func (a *applier) insertParked(ctx context.Context, tx outbox.Tx, j *job) error {
-	key := sql.NullString{String: inbox.KeyText(j.event.Key)}
+func (a *applier) insertParked(ctx context.Context, tx outbox.Tx, d *delivery) error {
+	key := sql.NullString{String: inbox.KeyText(d.event.Key)}
 	key.Valid = key.String != ""
-	if _, err := tx.ExecContext(ctx, a.parked.insert, a.Group, j.id, j.event.Topic, key, j.event.Partition, j.event.Offset); err != nil {
+	if _, err := tx.ExecContext(ctx, a.parked.insert, a.Group, d.id, d.event.Topic, key, d.event.Partition, d.event.Offset); err != nil {
 		return fmt.Errorf("record parked event in %s: %w", a.ParkedTable, err)
 	}
 	return nil
 }
 
 // unpark ends an event's parking, in the transaction that applies or discards it.
-func (t *attempt) unpark(ctx context.Context, j *job) error {
+func (t *attempt) unpark(ctx context.Context, d *delivery) error {
 	if t.holds() { // It parks nothing, and may have no such table.
 		return nil
 	}
 	purpose := "remove parked events from " + t.ParkedTable
-	if e := &j.event; j.release {
+	if e := &d.event; d.release {
 		return t.exec(ctx, purpose, t.parked.release, t.Group, e.Topic, inbox.KeyText(e.Key), e.Partition, e.Offset)
 	}
-	err := t.insertParked(ctx, t.rows(), j)
+	err := t.insertParked(ctx, t.rows(), d)
 	if err == nil {
-		err = t.exec(ctx, purpose, t.parked.remove, t.Group, j.id)
+		err = t.exec(ctx, purpose, t.parked.remove, t.Group, d.id)
 	}
-	if ids := t.markers(batch{j}); err == nil && j.discard && len(ids) > 0 {
+	if ids := t.markers(batch{d}); err == nil && d.discard && len(ids) > 0 {
 		err = t.exec(ctx, purpose, t.deleteMarkers(ids))
 	}
 	// A discarded event gets an inbox row, in case its original is read again. A watermark would discard older events too.
-	if err == nil && j.discard && t.usesInbox(j) {
-		_, err = t.isApplied(ctx, t.rows(), j)
+	if err == nil && d.discard && t.usesInbox(d) {
+		_, err = t.isApplied(ctx, t.rows(), d)
 	}
 	return err
 }
 
 // isApplied asks the fence, which records a new event as applied unless the caller rolls back.
-func (a *applier) isApplied(ctx context.Context, tx outbox.Tx, j *job) (bool, error) {
-	fresh, err := a.Fence.Apply(ctx, tx, j.record, doNothing)
+func (a *applier) isApplied(ctx context.Context, tx outbox.Tx, d *delivery) (bool, error) {
+	fresh, err := a.Fence.Apply(ctx, tx, d.record, doNothing)
 	if inbox.Refused(err) {
 		return false, nil
 	}
@@ -158,12 +158,12 @@ func (a *applier) isApplied(ctx context.Context, tx outbox.Tx, j *job) (bool, er
 func doNothing(context.Context) error { return nil }
 
 // remembers reports whether the fence knows an applied event without running the handler. A business key does not.
-func (a *applier) remembers(j *job) bool {
+func (a *applier) remembers(d *delivery) bool {
 	_, watermark := a.Fence.(*inbox.Watermark)
-	return a.usesInbox(j) || watermark && j.hasID()
+	return a.usesInbox(d) || watermark && d.hasID()
 }
 
-func (a *applier) usesInbox(j *job) bool {
+func (a *applier) usesInbox(d *delivery) bool {
 	_, ok := a.Fence.(*inbox.Inbox)
-	return ok && j.hasID()
+	return ok && d.hasID()
 }

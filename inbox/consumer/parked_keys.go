@@ -52,7 +52,7 @@ func (a *applier) freeKeys(runs []kafka.Run) (free map[[2]string]bool) {
 	asked := map[string][]string{}
 	for _, r := range runs {
 		if topic := r.From.At.Topic; a.parkedIn(topic).Overflows() {
-			asked[topic] = append(asked[topic], inbox.KeyText(r.Items[0].Record.Key))
+			asked[topic] = append(asked[topic], inbox.KeyText(r.Deliveries[0].Record.Key))
 		}
 	}
 	if len(asked) == 0 {

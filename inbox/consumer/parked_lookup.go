@@ -14,43 +14,43 @@ import (
 )
 
 // mayBeParked is always true for a copy, because its key was parked by the owner of another partition.
-func (a *applier) mayBeParked(j *job) bool {
-	return !a.holds() && (j.wasParked || a.parkedIn(j.event.Topic).MayHave(inbox.KeyText(j.event.Key)))
+func (a *applier) mayBeParked(d *delivery) bool {
+	return !a.holds() && (d.wasParked || a.parkedIn(d.event.Topic).MayHave(inbox.KeyText(d.event.Key)))
 }
 
 // lookUpParked reports whether an original record is parked itself, or else whether the event is behind a parked one.
-func (a *applier) lookUpParked(ctx context.Context, j *job) (parked, behind bool, err error) {
-	if !a.holds() && !j.wasParked {
-		if err := a.refreshParked(ctx, j.event.Topic); err != nil {
+func (a *applier) lookUpParked(ctx context.Context, d *delivery) (parked, behind bool, err error) {
+	if !a.holds() && !d.wasParked {
+		if err := a.refreshParked(ctx, d.event.Topic); err != nil {
 			return false, false, err
 		}
 	}
-	if !a.mayBeParked(j) {
+	if !a.mayBeParked(d) {
 		return false, false, nil
 	}
 	err = a.pool.WithOwn(ctx, func(db *txn.Own) error {
-		id, _, err := a.findParked(ctx, db, a.parked.own, a.Group, j.id)
-		j.hasRow = id != ""
-		if parked = j.hasRow && !j.wasParked && a.remembers(j); err != nil || parked {
+		id, _, err := a.findParked(ctx, db, a.parked.own, a.Group, d.id)
+		d.hasRow = id != ""
+		if parked = d.hasRow && !d.wasParked && a.remembers(d); err != nil || parked {
 			return err
 		}
-		j.wasParked = j.wasParked || j.hasRow // Its row may have no copy; see forward.
-		behind, err = a.isBehind(ctx, db, j)
+		d.wasParked = d.wasParked || d.hasRow // Its row may have no copy; see forward.
+		behind, err = a.isBehind(ctx, db, d)
 		return err
 	})
 	return parked && err == nil, behind && a.OnFailure == Park, err
 }
 
 // isBehind goes by the time of parking where it can, because offsets have no order across partitions or recreated topics.
-func (a *applier) isBehind(ctx context.Context, db *txn.Own, j *job) (bool, error) {
-	key := j.parkedKey()
+func (a *applier) isBehind(ctx context.Context, db *txn.Own, d *delivery) (bool, error) {
+	key := d.parkedKey()
 	switch {
-	case len(j.event.Key) == 0 || a.OnFailure != Park && j.wasParked:
+	case len(d.event.Key) == 0 || a.OnFailure != Park && d.wasParked:
 		return false, nil
-	case !j.wasParked:
-		return a.isBlocked(ctx, db, a.parked.any, a.Group, key[0], key[1], j.id)
-	case !j.hasRow:
-		return a.isBlocked(ctx, db, a.parked.earlier, a.Group, key[0], key[1], j.id, j.event.Partition, j.event.Offset)
+	case !d.wasParked:
+		return a.isBlocked(ctx, db, a.parked.any, a.Group, key[0], key[1], d.id)
+	case !d.hasRow:
+		return a.isBlocked(ctx, db, a.parked.earlier, a.Group, key[0], key[1], d.id, d.event.Partition, d.event.Offset)
 	}
 	for {
 		first, err := a.parkedOrder.First(key, func(limit int) ([]string, error) {
@@ -58,7 +58,7 @@ func (a *applier) isBehind(ctx context.Context, db *txn.Own, j *job) (bool, erro
 		})
 		if err != nil {
 			return false, fmt.Errorf("read %s: %w", a.ParkedTable, err)
-		} else if first == "" || first == j.id {
+		} else if first == "" || first == d.id {
 			return false, nil
 		}
 		if blocks, err := a.isBlocked(ctx, db, a.parked.own, a.Group, first); blocks || err != nil {
@@ -100,11 +100,11 @@ func (a *applier) findParked(ctx context.Context, db *txn.Own, query string, arg
 var errAwaitsOriginal = errors.New("this database has not yet read as far as the replay's original")
 
 // awaitsOriginal reports whether a replay or a retry's copy must wait in place. It follows lookUpParked.
-func (a *applier) awaitsOriginal(ctx context.Context, j *job, positions kafka.Rows) bool {
-	if !a.isOwnTopic(j.from.At.Topic) {
+func (a *applier) awaitsOriginal(ctx context.Context, d *delivery, positions kafka.Rows) bool {
+	if !a.isOwnTopic(d.from.At.Topic) {
 		return false
 	}
-	replay := position.Replay{HasKey: len(j.event.Key) > 0, HasRow: j.hasRow, Skipped: j.skipped, Discard: j.discard, Backfilled: j.backfilled,
-		Offset: j.event.Offset}
-	return a.member.ReplayWaits(ctx, replay, kafka.TopicPartition{Topic: j.event.Topic, Partition: j.event.Partition}, positions)
+	replay := position.Replay{HasKey: len(d.event.Key) > 0, HasRow: d.hasRow, Skipped: d.skipped, Discard: d.discard, Backfilled: d.backfilled,
+		Offset: d.event.Offset}
+	return a.member.ReplayWaits(ctx, replay, kafka.TopicPartition{Topic: d.event.Topic, Partition: d.event.Partition}, positions)
 }

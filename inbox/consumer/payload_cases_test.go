@@ -90,14 +90,14 @@ func TestDecode_FollowsTheSharedCases(t *testing.T) {
 			record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 		}
 		o.PayloadColumns = c.Columns
-		j := o.read(nil, backlog.NewItem(record))
-		if j.event.ID != cmp.Or(c.ID, "e1") || j.event.Type != "T" {
-			t.Errorf("%s: got the id %q and the type %q", c.Name, j.event.ID, j.event.Type)
+		d := o.read(nil, backlog.NewDelivery(record))
+		if d.event.ID != cmp.Or(c.ID, "e1") || d.event.Type != "T" {
+			t.Errorf("%s: got the id %q and the type %q", c.Name, d.event.ID, d.event.Type)
 		}
-		body, err := decoders[c.Into](j.event)
+		body, err := decoders[c.Into](d.event)
 		var got any
 		text, _ := json.Marshal(body)
-		switch err = cmp.Or(j.invalid, err, json.Unmarshal(text, &got)); {
+		switch err = cmp.Or(d.invalid, err, json.Unmarshal(text, &got)); {
 		case c.Keys:
 		case c.Fails == nil && (err != nil || !reflect.DeepEqual(got, c.Gets)):
 			t.Errorf("%s: got %s, %v", c.Name, text, err)
@@ -154,8 +154,8 @@ func TestRead_KeepsTheBareIDWhereTheSourceWasNotAskedFor(t *testing.T) {
 	named := Options{standardInbox: true}
 	named.ID.Headers = []string{"ce_id"}
 	for _, o := range []Options{named, {}} {
-		if j := o.read(nil, backlog.NewItem(record)); j.event.ID != "1" {
-			t.Errorf("got %q", j.event.ID)
+		if d := o.read(nil, backlog.NewDelivery(record)); d.event.ID != "1" {
+			t.Errorf("got %q", d.event.ID)
 		}
 	}
 }

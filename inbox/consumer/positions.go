@@ -16,10 +16,10 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// positions is the database's side of the member's rounds, which run one at a time.
+// positions is the database's side of the member's checkpoints, which run one at a time.
 type positions struct {
 	*position.Table           // It is nil under ContinueOnLoss.
-	failing         time.Time // Since when no round has succeeded, or zero.
+	failing         time.Time // Since when no checkpoint has succeeded, or zero.
 }
 
 // newPositions puts the table beside the parked one.
@@ -35,7 +35,7 @@ func newPositions(o *Options) positions {
 	return positions{Table: &position.Table{Dialect: o.Dialect, Name: strings.Join(parts, "."), Group: o.Group}}
 }
 
-// checkPositions has the database plan a round's statements, which needs their grants and writes nothing.
+// checkPositions has the database plan a checkpoint's statements, which needs their grants and writes nothing.
 func (a *applier) checkPositions(ctx context.Context) error {
 	table, row := a.positions.Table, position.RowOf("", [16]byte{}, 0)
 	if table == nil {
@@ -85,10 +85,10 @@ func (db explaining) ExecContext(ctx context.Context, query string, args ...any)
 	return nil, rows.Err()
 }
 
-// Connect runs a round. An outage is reported at once, and a lock or a missing grant once it has lasted.
-func (a *applier) Connect(ctx context.Context, round func(context.Context, position.Database) error) bool {
+// Connect runs a checkpoint. An outage is reported at once, and a lock or a missing grant once it has lasted.
+func (a *applier) Connect(ctx context.Context, checkpoint func(context.Context, position.Database) error) bool {
 	p := &a.positions
-	result := a.pool.Borrow(ctx, round)
+	result := a.pool.Borrow(ctx, checkpoint)
 	if result.Err == nil {
 		p.failing = time.Time{}
 		a.health.Clear(health.Positions)
@@ -118,7 +118,7 @@ func (a *applier) noticeOutage(ctx context.Context, result failure.Attempt) bool
 	return outage
 }
 
-// Expect passes on the server that a round has found.
+// Expect passes on the server that a checkpoint has found.
 func (a *applier) Expect(ctx context.Context, s position.Server) { a.pool.Expect(ctx, s) }
 
 // Restarted forgets the parked keys, which a restore can have changed.
@@ -131,8 +131,8 @@ func (a *applier) Restarted() {
 
 // checkTrust precedes what must not overtake events that an outage may have undone. It needs the transaction to have begun.
 func (b batch) checkTrust() error {
-	for _, j := range b {
-		if !j.from.Trusts(j.doubts) {
+	for _, d := range b {
+		if !d.from.Trusts(d.doubts) {
 			return failure.ErrRestarting
 		}
 	}

@@ -20,14 +20,14 @@ import (
 
 // mayBeHeld reports whether an earlier owner of the partition, or an earlier attempt, can have the row of one of the events.
 func (b batch) mayBeHeld() bool {
-	return slices.ContainsFunc(b, func(j *job) bool {
-		return j.wasParked || j.tried > 0 || j.rollbacks > 0 || j.from.Inherited(j.event.Offset)
+	return slices.ContainsFunc(b, func(d *delivery) bool {
+		return d.wasParked || d.tried > 0 || d.rollbacks > 0 || d.from.Inherited(d.event.Offset)
 	})
 }
 
 // rows returns the transaction for the statements that take the events' rows.
 func (t *attempt) rows() outbox.Tx {
-	tx := rowTx{t.tx, t, t.Dialect != outbox.SQLite && t.jobs.mayBeHeld(), t.serverCheck()}
+	tx := rowTx{t.tx, t, t.Dialect != outbox.SQLite && t.deliveries.mayBeHeld(), t.serverCheck()}
 	if !tx.bounded && tx.check == "" {
 		return t.tx
 	}

@@ -9,12 +9,12 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// A pooler can move to another PostgreSQL server without closing a connection. Until the next round, later events would then
+// A pooler can move to another PostgreSQL server without closing a connection. Until the next checkpoint, later events would then
 // overtake those that the new server lacks, so each attempt checks before its handler. For MySQL, see txn.Tx.Begin.
 
 const otherServer = "postrider: another server"
 
-// serverCheck returns an expression that is 1 on the last round's server and fails on any other, or "" if none is needed.
+// serverCheck returns an expression that is 1 on the last checkpoint's server and fails on any other, or "" if none is needed.
 func (a *applier) serverCheck() string {
 	s := a.pool.Expected()
 	if s == nil || a.Dialect != outbox.Postgres {

@@ -16,31 +16,31 @@ type skippedTypes struct {
 	names []string
 }
 
-// batchKey finds a handler's jobs in its context. That works even if the user has wrapped the handler.
+// batchKey finds a handler's deliveries in its context. That works even if the user has wrapped the handler.
 type batchKey struct{}
 
 // markSkipped arranges for a skip to be reported if its transaction commits.
 func markSkipped(ctx context.Context, e Event) {
 	b, _ := ctx.Value(batchKey{}).(batch)
-	for _, j := range b {
-		if j.event.Offset == e.Offset && j.event.Partition == e.Partition && j.event.Topic == e.Topic {
-			j.skippedType = e.Type
+	for _, d := range b {
+		if d.event.Offset == e.Offset && d.event.Partition == e.Partition && d.event.Topic == e.Topic {
+			d.skippedType = e.Type
 		}
 	}
 }
 
-func (a *applier) reportSkip(j *job) {
-	s, name := &a.skipped, j.skippedType
+func (a *applier) reportSkip(d *delivery) {
+	s, name := &a.skipped, d.skippedType
 	s.Lock()
 	if len(name) > maxSkippedName || !utf8.ValidString(name) || len(s.names) >= maxSkippedTypes && !slices.Contains(s.names, name) {
 		name = "(other)"
 	}
 	if !slices.Contains(s.names, name) {
 		s.names = append(s.names, name)
-		a.log(j).Warn("no handler for this event type; SkipUnknown records its events as applied, and logs only the first",
+		a.log(d).Warn("no handler for this event type; SkipUnknown records its events as applied, and logs only the first",
 			"next", "add a handler, or list the type in consumer.Ignore; RetryUnknown would keep such events")
 	}
 	if s.Unlock(); a.Hooks.Skipped != nil {
-		a.Hooks.Skipped(a.Group, j.event.Topic, name)
+		a.Hooks.Skipped(a.Group, d.event.Topic, name)
 	}
 }

@@ -95,7 +95,7 @@ func (a *applier) Prepare(p *kafka.Partition) bool {
 
 // reportOwnFailure reports the failure of work that involves no handler, and returns the pause before its next try.
 func (a *applier) reportOwnFailure(ctx context.Context, state *tries, err error, message string) time.Duration {
-	if errors.Is(err, failure.ErrPoolFull) || errors.Is(err, failure.ErrRestarting) { // The pool's monitor or the round reports it.
+	if errors.Is(err, failure.ErrPoolFull) || errors.Is(err, failure.ErrRestarting) { // The pool's monitor or the checkpoint reports it.
 		return 0
 	} else if ctx.Err() == nil && a.health.ReportWait(ctx, &state.waiting, problemDatabase, err) {
 		a.Logger.Error(message, "error", err)

@@ -73,7 +73,7 @@ func (t *attempt) pipeline(ctx context.Context) error {
 	send := func(ctx context.Context) (err error) {
 		defer recoverInto(&err) // The arguments' Value methods are the user's code too.
 		t.tx.Enter(failure.Handler)
-		if err := t.guard(ctx, t.jobs[0], func(ctx context.Context) error { return t.addStatements(ctx, transactions) }); err != nil {
+		if err := t.guard(ctx, t.deliveries[0], func(ctx context.Context) error { return t.addStatements(ctx, transactions) }); err != nil {
 			return err
 		}
 		t.tx.Enter(failure.Begin)
@@ -82,7 +82,7 @@ func (t *attempt) pipeline(ctx context.Context) error {
 			return err
 		}
 		defer conn.Close()
-		if err := t.jobs.checkTrust(); err != nil {
+		if err := t.deliveries.checkTrust(); err != nil {
 			return err
 		}
 		// MustChange takes a round trip of its own anyway. A call for each lets the watchdog see the progress.
@@ -101,15 +101,15 @@ func (t *attempt) pipeline(ctx context.Context) error {
 		t.record(committed*t.Batch, err)
 		return err
 	}
-	if len(t.jobs) == 1 {
+	if len(t.deliveries) == 1 {
 		return send(ctx)
 	}
-	return t.Hooks.observe(ctx, t.jobs, send)
+	return t.Hooks.observe(ctx, t.deliveries, send)
 }
 
 // claims returns the first statements of each transaction, or nil if the events cannot be pipelined.
 func (t *attempt) claims() (transactions [][]Statement) {
-	if t.Pipeline == nil || t.TxOptions != nil || t.duplicates.Load() || t.jobs[0].item.Solo || t.jobs[0].wasParked {
+	if t.Pipeline == nil || t.TxOptions != nil || t.duplicates.Load() || t.deliveries[0].queued.Solo || t.deliveries[0].wasParked {
 		return nil
 	}
 	// A timer of ours could hit the pipeline's COMMIT, which the server's timeout never does.
@@ -117,7 +117,7 @@ func (t *attempt) claims() (transactions [][]Statement) {
 	if t.limit > 0 && t.Batch > 1 {
 		limit = min(t.limit, cmp.Or(limit, t.limit))
 	}
-	for b := range slices.Chunk(t.jobs, t.Batch) {
+	for b := range slices.Chunk(t.deliveries, t.Batch) {
 		statements := make([]Statement, 0, len(b)+2)
 		if limit > 0 && t.Dialect == outbox.Postgres {
 			statements = append(statements, Statement{Query: fmt.Sprintf(lowerTimeout, max(1, limit.Milliseconds()))})
@@ -126,7 +126,7 @@ func (t *attempt) claims() (transactions [][]Statement) {
 		if fence, ok := t.Fence.(claimer); ok {
 			claims = fence.Claim(b.records())
 		}
-		if len(claims) == 0 && slices.ContainsFunc(b, (*job).hasID) {
+		if len(claims) == 0 && slices.ContainsFunc(b, (*delivery).hasID) {
 			return nil
 		}
 		if len(claims) > 0 && t.usesInbox(b[0]) {
@@ -144,11 +144,11 @@ func (t *attempt) claims() (transactions [][]Statement) {
 
 // addStatements asks the handler what to write for each event.
 func (t *attempt) addStatements(ctx context.Context, transactions [][]Statement) error {
-	events, err := t.decrypted(t.jobs)
+	events, err := t.decrypted(t.deliveries)
 	for i := 0; i < len(events) && err == nil; i++ {
 		var statements []Statement
 		statements, err = t.StatementHandler(ctx, events[i])
-		t.jobs[i].fresh, t.jobs[i].handlerFailed = true, err != nil
+		t.deliveries[i].fresh, t.deliveries[i].handlerFailed = true, err != nil
 		transactions[i/t.Batch] = append(transactions[i/t.Batch], statements...)
 	}
 	return err

@@ -25,9 +25,9 @@ func (a *applier) usesMarkers() bool {
 
 // markers returns the events' ids in the parked table, as SQL literals. Arguments would cost the driver a round trip.
 func (a *applier) markers(b batch) (ids []string) {
-	for _, j := range b {
-		if a.usesMarkers() && a.remembers(j) {
-			ids = append(ids, fmt.Sprintf("'%x'", sha256.Sum256([]byte(a.Group+"\x00"+j.event.ID))))
+	for _, d := range b {
+		if a.usesMarkers() && a.remembers(d) {
+			ids = append(ids, fmt.Sprintf("'%x'", sha256.Sum256([]byte(a.Group+"\x00"+d.event.ID))))
 		}
 	}
 	return ids
@@ -77,9 +77,9 @@ func (t *attempt) unmark(ctx context.Context) (rolledBack bool, err error) {
 // take gap locks or start a handler's snapshot.
 func (t *attempt) findUnfinished(ctx context.Context) (failed error) {
 	var duplicates batch
-	for _, j := range t.jobs {
-		if !j.fresh && !j.discard && t.remembers(j) {
-			duplicates = append(duplicates, j)
+	for _, d := range t.deliveries {
+		if !d.fresh && !d.discard && t.remembers(d) {
+			duplicates = append(duplicates, d)
 		}
 	}
 	ids := t.markers(duplicates)
@@ -88,14 +88,14 @@ func (t *attempt) findUnfinished(ctx context.Context) (failed error) {
 	}
 	t.tx.Enter(failure.Own)
 	found, failed := t.readParked(ctx, "SELECT event_id "+t.markerRows(ids))
-	for i, j := range duplicates {
+	for i, d := range duplicates {
 		if slices.Contains(found, strings.Trim(ids[i], "'")) {
-			j.partlyApplied = partlyApplied(errUnfinished)
+			d.partlyApplied = partlyApplied(errUnfinished)
 		}
-		j.committed = failed == nil && j.partlyApplied == nil
+		d.committed = failed == nil && d.partlyApplied == nil
 	}
-	for _, j := range duplicates {
-		failed = cmp.Or(failed, j.partlyApplied)
+	for _, d := range duplicates {
+		failed = cmp.Or(failed, d.partlyApplied)
 	}
 	return failed
 }

@@ -32,13 +32,13 @@ func waitKind(action failure.Action, err error) string {
 }
 
 // explainWait records why an event goes back to its queue, once it is known when it is due.
-func (j *job) explainWait(kind string, err error) {
-	if j.item.Failure = nil; kind == string(ClassBehind) { // Its key waits for a parked event, and is listed for that.
+func (d *delivery) explainWait(kind string, err error) {
+	if d.queued.Failure = nil; kind == string(ClassBehind) { // Its key waits for a parked event, and is listed for that.
 		return
 	}
 	class, place := failure.Source(err)
-	j.item.Failure = &offsetmeta.Failure{Kind: kind, SQLState: pgerror.Of(err).Code, Attempts: j.past + j.tried, Next: offsetmeta.Stamp(j.item.Due),
-		ID: reportable(j.event.ID), Type: reportable(j.event.Type), Class: offsetmeta.CodeName(class), Place: offsetmeta.CodeName(place), First: j.pastFailure}
+	d.queued.Failure = &offsetmeta.Failure{Kind: kind, SQLState: pgerror.Of(err).Code, Attempts: d.past + d.tried, Next: offsetmeta.Stamp(d.queued.Due),
+		ID: reportable(d.event.ID), Type: reportable(d.event.Type), Class: offsetmeta.CodeName(class), Place: offsetmeta.CodeName(place), First: d.pastFailure}
 }
 
 // originOf returns the topic under which operators see a copy's wait, or nil if the record names none.
@@ -62,12 +62,12 @@ func reportable(name string) string {
 
 // logDelay warns of a handler's request once the event's wait is going to outlast SlowHandler. Each further warning comes
 // after twice the time, because a rate limit can delay every key.
-func (a *applier) logDelay(j *job, request *failure.RetryAfter) {
-	j.firstDelay = cmp.Or(j.firstDelay, time.Now())
-	log := a.log(j).With("after", request.Delay, "reason", batch{j}.reduce(request.Reason))
-	if total := j.item.Due.Sub(j.firstDelay); total > max(a.pool.StallAfter, 2*j.loggedDelay) {
-		j.loggedDelay = total
-		log.Warn("long wait requested by the handler; the key is blocked, and Kafka's retention can delete the event", "since", j.firstDelay, "attempts", j.tried)
+func (a *applier) logDelay(d *delivery, request *failure.RetryAfter) {
+	d.firstDelay = cmp.Or(d.firstDelay, time.Now())
+	log := a.log(d).With("after", request.Delay, "reason", batch{d}.reduce(request.Reason))
+	if total := d.queued.Due.Sub(d.firstDelay); total > max(a.pool.StallAfter, 2*d.loggedDelay) {
+		d.loggedDelay = total
+		log.Warn("long wait requested by the handler; the key is blocked, and Kafka's retention can delete the event", "since", d.firstDelay, "attempts", d.tried)
 	} else {
 		log.Debug("handler asked for a later attempt")
 	}

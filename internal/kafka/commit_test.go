@@ -21,7 +21,7 @@ func TestCommit_LeavesOutAPartitionThatWasRevokedMeanwhile(t *testing.T) {
 		m.work = t.Context()
 		m.client.Store(client)
 		p := newPartition(m, TopicPartition{"orders", 0})
-		if p.queue.StartAt(26); owned {
+		if p.backlog.StartAt(26); owned {
 			m.parts[p.At] = p
 		}
 		m.commit(t.Context(), []*Partition{p})

@@ -36,7 +36,7 @@ func (m *Member) checkTruncation(topic string, number int32, err error) {
 // rewind makes the committed offset follow the reader back to an earlier one. Otherwise the partition's next owner
 // would skip the records that reuse the truncated offsets. p.mu is held.
 func (p *Partition) rewind(to int64) {
-	p.queue.Rewind(to)
+	p.backlog.Rewind(to)
 	p.epoch = -1
 }
 
@@ -113,7 +113,7 @@ func (m *Member) lostAt(at TopicPartition, offset int64, b bounds, lost ...Topic
 func (p *Partition) recoverOffset(resumeLater func()) {
 	for n := 1; ; n++ {
 		var next int64
-		p.locked(func() { next = p.queue.Expected() })
+		p.locked(func() { next = p.backlog.Expected() })
 		known, err := p.m.listBounds(p.Ctx, []TopicPartition{p.At})
 		if b, listed := known[p.At]; listed {
 			if p.moveInto(b, next) {
@@ -133,20 +133,20 @@ func (p *Partition) moveInto(b bounds, next int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fetched = true
-	switch s := p.standing; {
-	case next != p.queue.Expected(): // It has moved meanwhile.
-	case s != nil && (s.held || next < b.start): // The next round decides.
+	switch s := p.assignment; {
+	case next != p.backlog.Expected(): // It has moved meanwhile.
+	case s != nil && (s.held || next < b.start): // The next checkpoint decides.
 		s.log = &b
 		return true
 	case next < 0: // The group has no offset yet.
-		p.queue.StartAt(b.start)
+		p.backlog.StartAt(b.start)
 	case !b.contain(next):
 		if _, err := p.m.lostAt(p.At, next, b, p.At); err != nil {
 			return false
 		} else if next > b.end {
 			p.rewind(b.start)
 		}
-		p.queue.SkipTo(b.start)
+		p.backlog.SkipTo(b.start)
 	}
 	p.seek()
 	return true

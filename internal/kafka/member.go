@@ -4,14 +4,14 @@
 //
 // # Invariants
 //
-//  1. The only offset that is committed is the queue's, so it never passes a record that the Applier has not marked done.
-//     The exception is 0, for a recreated topic (reset.go). Where positions are kept, it has first been saved (save.go).
-//  2. A Partition is one assignment. No record that was fetched for it reaches a later one (poll.go).
+//  1. The only offset that is committed is the backlog's, so it never passes a record that the Applier has not marked done.
+//     The exception is 0, for a recreated topic (reset.go). Where positions are kept, it has first been saved (checkpoint.go).
+//  2. A Partition is one assignment. No record that was fetched for it reaches a later one (fetcher.go).
 //  3. A revoked partition starts no new work, and commits before the group moves on. A lost one commits nothing.
 //  4. Polling never waits for a handler. A partition that has filled its share of the buffer is paused instead.
 //  5. Records that are gone unread are never passed over in silence (lost.go, recreated.go).
 //  6. Handlers run only from an offset that the database has reached, as read since it last failed to answer or was
-//     replaced (position.go, replaced.go).
+//     replaced (assignment.go, replaced.go).
 //
 // # Goroutines
 //
@@ -42,13 +42,13 @@ import (
 type Applier interface {
 	// Prepare runs before a partition's first record. It returns false if the partition's context ends first.
 	Prepare(*Partition) bool
-	// Admit may set Due and Solo before an item is queued. It must not block.
-	Admit(*backlog.Item)
+	// Admit may set Due and Solo before a delivery is queued. It must not block.
+	Admit(*backlog.Delivery)
 	// Acquire waits until one more worker may run. It returns nil if stop is closed first.
 	Acquire(stop <-chan struct{}) (release func())
-	// Apply works on a batch. An item that it does not mark as done comes again when it is due.
+	// Apply works on a batch. A delivery that it does not mark as done comes again when it is due.
 	Apply([]Run)
-	// Connect calls one pass of a round, commits it, and reports its failure.
+	// Connect calls one pass of a checkpoint, commits it, and reports its failure.
 	Connect(context.Context, func(context.Context, position.Database) error) (succeeded bool)
 	// Expect names the server on which handlers may run from now on.
 	Expect(context.Context, position.Server)
@@ -112,7 +112,7 @@ type Member struct {
 	work           context.Context    // It is the parent of the partitions' contexts.
 	cancelWork     context.CancelFunc
 	running        sync.WaitGroup
-	round          atomic.Pointer[round]
+	fetch          atomic.Pointer[fetch]
 	joined         atomic.Bool
 	sawGap         atomic.Bool  // A partition has waited at a gap since the last check.
 	hasSource      atomic.Bool  // The last check has found at least one of the user's topics.
@@ -125,15 +125,15 @@ type Member struct {
 
 	answer     atomic.Pointer[kmsg.OffsetFetchResponse] // The offsets of the assignment that is beginning.
 	seeks      atomic.Bool                              // A partition waits for applySeeks.
-	hasStarted atomic.Bool                              // A partition has started since the last tick of the rounds.
+	hasStarted atomic.Bool                              // A partition has started since the last tick of the checkpoints.
 
-	seen    seen // The goroutine that runs a round owns it.
+	seen    seen // The goroutine that runs a checkpoint owns it.
 	rows    atomic.Pointer[Rows]
 	stopped atomic.Bool // The tables were replaced, so nothing more is applied, saved or committed.
 
-	commits, rounds, oversized chan struct{} // Each admits one goroutine at a time.
-	assignments, saves         chan struct{} // They call for a round, and for a commit.
-	fatal                      chan error
+	commits, checkpoints, oversized chan struct{} // Each admits one goroutine at a time.
+	assignments, saves              chan struct{} // They call for a checkpoint, and for a commit.
+	fatal                           chan error
 
 	mu    sync.Mutex
 	parts map[TopicPartition]*Partition
@@ -145,7 +145,7 @@ func New(c Config) *Member {
 		Config: c, patterns: patternsOf(c.Topics, c.Kafka), parts: map[TopicPartition]*Partition{}, fatal: make(chan error, 1),
 		topicIDs: &topicIDs{known: map[string][][16]byte{}, owned: map[string][]*Partition{}},
 		commits:  make(chan struct{}, 1), oversized: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
-		rounds: make(chan struct{}, 1), assignments: make(chan struct{}, 1), saves: make(chan struct{}, 1),
+		checkpoints: make(chan struct{}, 1), assignments: make(chan struct{}, 1), saves: make(chan struct{}, 1),
 		unpacker: newUnpacker(c.MaxBufferedBytes), ends: logEnds{known: map[TopicPartition]logEnd{}},
 	}
 }

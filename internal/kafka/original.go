@@ -16,10 +16,10 @@ import (
 // OriginalCheck is how often a replay that waits for its original looks again.
 const OriginalCheck = time.Second
 
-// Rows are the group's positions, as one round has read them. Nobody changes them.
+// Rows are the group's positions, as one checkpoint has read them. Nobody changes them.
 type Rows map[position.Row]int64
 
-// Rows returns those of the last round.
+// Rows returns those of the last checkpoint.
 func (m *Member) Rows() Rows { return *cmp.Or(m.rows.Load(), new(Rows)) }
 
 // logEnds spares Kafka a request for each waiting key.

@@ -43,9 +43,9 @@ type Partition struct {
 	announced    atomic.Int64  // The calls of Suspects that were about those.
 
 	mu                sync.Mutex
-	queue             *backlog.Queue
+	backlog           *backlog.Backlog
 	timer             *time.Timer // It fires when the next delayed key is due. Firing earlier is harmless.
-	workers, busy     int         // Its own goroutines, and the batches of any goroutine that hold its items.
+	workers, busy     int         // Its own goroutines, and the batches of any goroutine that hold its deliveries.
 	prepared, closing bool
 	full, backingOff  bool     // Fetching has stopped for a full buffer, or after an error.
 	counted           int64    // Its part of the member's buffered bytes.
@@ -54,9 +54,9 @@ type Partition struct {
 	newTopicID        [16]byte // The id of the topic that has replaced it, or zero.
 	end, committed    int64
 	epoch             int32
-	fetched, seeking  bool              // The client has fetched it, and must yet go to the offset that the queue expects.
-	standing          *standing         // It is nil if the partition has no position.
-	awaitsRound       bool              // It has none, and is held until a round has found the database in order.
+	fetched, seeking  bool              // The client has fetched it, and must yet go to the offset that the backlog expects.
+	assignment        *assignment       // It is nil if the partition has no position.
+	awaitsCheckpoint  bool              // It has none, and is held until a checkpoint has found the database in order.
 	report            offsetmeta.Report // What its offset is to carry.
 	sent              string            // The metadata that Kafka has, or "" if it must be committed.
 	surveyed          int64             // The offset at the last survey, which has been the same since moved.
@@ -70,12 +70,12 @@ func newPartition(m *Member, at TopicPartition) *Partition {
 	ctx, cancel := context.WithCancel(m.work)
 	p := &Partition{
 		At: at, Ctx: ctx, m: m, cancel: cancel, log: m.Log.With("topic", at.Topic, "partition", at.Partition),
-		queue: backlog.New(m.KeylessUnordered), committed: -1, epoch: -1, closed: make(chan struct{}), idle: make(chan struct{}),
+		backlog: backlog.New(m.KeylessUnordered), committed: -1, epoch: -1, closed: make(chan struct{}), idle: make(chan struct{}),
 	}
 	if m.Positions != nil && m.IsSource(at.Topic) {
-		p.standing = &standing{held: true, fetched: position.None, saved: position.None, row: position.None, needs: position.None, got: time.Now()}
+		p.assignment = &assignment{held: true, fetched: position.None, saved: position.None, row: position.None, needs: position.None, got: time.Now()}
 	} else {
-		p.awaitsRound = m.Positions != nil
+		p.awaitsCheckpoint = m.Positions != nil
 	}
 	// Only a dead-letter topic with a name of its own is worth a commit, so that tools find it.
 	if at.Partition != 0 || m.DeadLetterTopic == "" || m.DeadLetterTopic == m.Group+".dead" {
@@ -117,9 +117,9 @@ func (p *Partition) push(records []*kgo.Record, end int64) {
 		return
 	}
 	for _, r := range records {
-		it := backlog.NewItem(r)
+		it := backlog.NewDelivery(r)
 		p.m.Applier.Admit(it)
-		p.queue.Push(it)
+		p.backlog.Push(it)
 		p.epoch = r.LeaderEpoch
 	}
 	p.limitBuffer()
@@ -128,19 +128,19 @@ func (p *Partition) push(records []*kgo.Record, end int64) {
 // limitBuffer pauses a partition that has filled its share, until half of that is free. While the member has room, the events
 // that have failed do not count, so that the keys behind many failing ones are still read. p.mu is held.
 func (p *Partition) limitBuffer() {
-	used, budget := int64(p.queue.Bytes), int64(p.m.Budget())
+	used, budget := int64(p.backlog.Bytes), int64(p.m.Budget())
 	if p.closing {
 		return
 	}
 	total := p.m.buffered.Add(used - p.counted)
 	if p.counted = used; total < budget {
-		used -= int64(p.queue.FailingBytes)
+		used -= int64(p.backlog.FailingBytes)
 	}
 	share := budget / max(1, p.m.partitions.Load())
 	p.setPaused(&p.full, used > share || p.full && used > share/2)
 }
 
-// close stops handing out work. The returned channel is closed once no batch holds an item of the partition.
+// close stops handing out work. The returned channel is closed once no batch holds a delivery of the partition.
 func (p *Partition) close() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -168,8 +168,8 @@ type progress struct {
 func (p *Partition) progress() (progress, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	offset, reports := p.queue.Offset(), p.report.Partitions != nil && !p.closing && !p.m.reportsRefused.Load()
-	switch s := p.standing; {
+	offset, reports := p.backlog.Offset(), p.report.Partitions != nil && !p.closing && !p.m.reportsRefused.Load()
+	switch s := p.assignment; {
 	case p.m.stopped.Load():
 		return progress{}, false
 	case p.newTopicID != [16]byte{}: // A fetch or an assignment that was under way may still bring an offset of the old topic.
@@ -202,8 +202,8 @@ type Status struct {
 func (p *Partition) Status() Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := Status{Topic: p.At.Topic, Partition: p.At.Partition, Committed: p.committed, BufferedBytes: p.queue.Bytes, Paused: p.full || p.m.PausedAt() != nil}
-	if offset := p.queue.Offset(); offset >= 0 {
+	s := Status{Topic: p.At.Topic, Partition: p.At.Partition, Committed: p.committed, BufferedBytes: p.backlog.Bytes, Paused: p.full || p.m.PausedAt() != nil}
+	if offset := p.backlog.Offset(); offset >= 0 {
 		s.Lag = max(0, p.end-offset)
 	}
 	return s

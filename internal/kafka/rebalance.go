@@ -116,7 +116,7 @@ func (m *Member) quiesce(leaving []*Partition, timeout time.Duration) {
 	all.Wait()
 }
 
-// forget voids what the partitions have not saved. A round may still wait for its connection, and Distrust would no
+// forget voids what the partitions have not saved. A checkpoint may still wait for its connection, and Distrust would no
 // longer reach them.
 func (m *Member) forget(leaving []*Partition) {
 	for _, p := range leaving {

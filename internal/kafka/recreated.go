@@ -100,7 +100,7 @@ func (m *Member) oldTopicsAreDone() bool {
 func (m *Member) restart(created kmsg.MetadataResponseTopic) (unread int64) {
 	for _, p := range m.ownedOf(*created.Topic) {
 		p.mu.Lock()
-		next := p.queue.Expected()
+		next := p.backlog.Expected()
 		p.rewind(0)
 		if p.topicID != created.TopicID { // A partition that was assigned after the recreation has lost nothing.
 			unread += max(0, p.end-max(next, 0))
@@ -131,6 +131,6 @@ func (m *Member) ownedOf(topic string) []*Partition {
 }
 
 func (p *Partition) unfinished() (events int64) {
-	p.locked(func() { events = p.queue.Unfinished })
+	p.locked(func() { events = p.backlog.Unfinished })
 	return events
 }

@@ -13,13 +13,13 @@ const problemReplaced = "restore"
 
 var errReplaced = errors.New("the inbox's tables were replaced, as when a dump is loaded; restart this consumer when the restore is complete")
 
-// seen is what the last round has found.
+// seen is what the last checkpoint has found.
 type seen struct {
 	server *position.Server // It is nil before the first.
 	rows   map[position.Row]int64
 }
 
-// inspect compares the database with the last round's, and holds every partition unless they may go on.
+// inspect compares the database with the last checkpoint's, and holds every partition unless they may go on.
 func (m *Member) inspect(ctx context.Context, db position.Database) (map[position.Row]int64, position.Verdict, error) {
 	rows, err := m.Positions.Read(ctx, db)
 	if err != nil {
@@ -55,6 +55,6 @@ func (m *Member) reportStop() {
 }
 
 func (p *Partition) hasFailingKeys() (failing bool) {
-	p.locked(func() { failing = p.standing != nil && p.queue.FailingBytes > 0 })
+	p.locked(func() { failing = p.assignment != nil && p.backlog.FailingBytes > 0 })
 	return failing
 }

@@ -49,7 +49,7 @@ func (p *Partition) trackStarvation(now time.Time, advanced bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	needsPool := p.prepared && !p.held() || p.m.Health.Count(health.Pool) > 0 // Otherwise it waits for the database itself.
-	if advanced || !needsPool && p.m.Health.Count(health.Positions) == 0 || p.busy > 0 || p.queue.Ready() == 0 || p.m.PausedAt() != nil {
+	if advanced || !needsPool && p.m.Health.Count(health.Positions) == 0 || p.busy > 0 || p.backlog.Ready() == 0 || p.m.PausedAt() != nil {
 		p.starved = time.Time{}
 	} else if p.starved.IsZero() {
 		p.starved = now
@@ -60,14 +60,14 @@ func (p *Partition) trackStarvation(now time.Time, advanced bool) {
 func (p *Partition) survey(now time.Time) (state offsetmeta.Partition, standing bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if offset := p.queue.Offset(); p.moved.IsZero() || offset != p.surveyed || p.queue.Unfinished == 0 || !p.prepared {
+	if offset := p.backlog.Offset(); p.moved.IsZero() || offset != p.surveyed || p.backlog.Unfinished == 0 || !p.prepared {
 		p.surveyed, p.moved = offset, now
 	}
 	if at := p.m.PausedAt(); at != nil {
 		p.overdue, p.listed = 0, listing{}
 		return offsetmeta.Partition{Number: p.At.Partition, PausedAt: offsetmeta.Stamp(*at)}, true
 	}
-	if keys := p.queue.Waiting(); !now.Before(p.listed.until) || keys < p.listed.keys/2 {
+	if keys := p.backlog.Waiting(); !now.Before(p.listed.until) || keys < p.listed.keys/2 {
 		p.listed = listing{p.listWaits(now), keys, now.Add(time.Duration(keys/keysPerTick) * tick())}
 	}
 	state = p.listed.state
@@ -85,13 +85,13 @@ type listing struct {
 // listWaits counts the keys that have waited for some time, and describes the first. p.mu is held.
 func (p *Partition) listWaits(now time.Time) (state offsetmeta.Partition) {
 	state.Number, p.overdue = p.At.Partition, 0
-	events := p.queue.Waits(now, waitTicks*tick())
+	events := p.backlog.Waits(now, waitTicks*tick())
 	kind, after := offsetmeta.Pool, p.m.StallAfter
 	if p.held() && p.m.Health.Count(health.Positions) > 0 {
 		kind, after = offsetmeta.Database, waitTicks*tick()
 	}
 	if !p.starved.IsZero() && now.Sub(p.starved) >= after {
-		if first, found := p.queue.Starved(p.starved, kind); found {
+		if first, found := p.backlog.Starved(p.starved, kind); found {
 			events = append(events, first)
 		}
 	}
@@ -132,7 +132,7 @@ func (p *Partition) metadata(offset int64, reports bool) string {
 		r = p.report
 	}
 	// A recreated topic has no row yet, so a mark would pass for that of another database.
-	if s := p.standing; s != nil && s.mark == position.Saved && p.newTopicID == [16]byte{} && !p.m.marksRefused.Load() {
+	if s := p.assignment; s != nil && s.mark == position.Saved && p.newTopicID == [16]byte{} && !p.m.marksRefused.Load() {
 		id := p.topicID
 		if s.saved == position.None { // The offset only carries a report. As that of another topic, it means the same as none.
 			id[0]++

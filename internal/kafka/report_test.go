@@ -16,8 +16,8 @@ func TestSurvey_ReportsABacklogOnceItHasStoodStillAtAnyOffset(t *testing.T) {
 		m.work = t.Context()
 		p := newPartition(m, TopicPartition{"orders", 0})
 		p.prepared = true
-		p.queue.StartAt(offset)
-		p.queue.Push(backlog.NewItem(&kgo.Record{Offset: offset}))
+		p.backlog.StartAt(offset)
+		p.backlog.Push(backlog.NewDelivery(&kgo.Record{Offset: offset}))
 		began := time.Now()
 		for ticks := range standTicks + 1 {
 			if _, standing := p.survey(began.Add(time.Duration(ticks) * tick())); standing != (ticks == standTicks) {

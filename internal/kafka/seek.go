@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// seek makes the client continue at the offset that the queue expects. Until then, records are dropped. p.mu is held.
+// seek makes the client continue at the offset that the backlog expects. Until then, records are dropped. p.mu is held.
 func (p *Partition) seek() {
 	p.seeking, p.epoch = true, -1
 	p.m.wakeToSeek()
@@ -12,7 +12,7 @@ func (p *Partition) seek() {
 
 func (m *Member) wakeToSeek() {
 	m.seeks.Store(true)
-	if r := m.round.Load(); r != nil {
+	if r := m.fetch.Load(); r != nil {
 		r.stop()
 	}
 }
@@ -26,7 +26,7 @@ func (m *Member) applySeeks(client *kgo.Client) (unsure bool) {
 	detour, target := map[string]map[int32]kgo.EpochOffset{}, map[string]map[int32]kgo.EpochOffset{}
 	for _, p := range m.Owned() {
 		p.mu.Lock()
-		if topic, offset := p.At.Topic, p.queue.Expected(); p.seeking && !p.closing {
+		if topic, offset := p.At.Topic, p.backlog.Expected(); p.seeking && !p.closing {
 			if target[topic] == nil {
 				detour[topic], target[topic] = map[int32]kgo.EpochOffset{}, map[int32]kgo.EpochOffset{}
 			}

@@ -131,5 +131,5 @@ func (p *Partition) updateEnd(end, stable int64, known bool) (finished int64, fu
 	if known && (stable < end || p.full) {
 		p.end = max(p.end, end)
 	}
-	return p.queue.Finished, p.full
+	return p.backlog.Finished, p.full
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/postrider/postrider/internal/backlog"
 )
 
-// Run is a sequence of items of one key. The runs of one partition are adjacent in a batch.
+// Run is a sequence of deliveries of one key. The runs of one partition are adjacent in a batch.
 type Run struct {
 	backlog.Run
 	From   *Partition
@@ -23,10 +23,10 @@ func (p *Partition) startWorkers() {
 	if !p.mayStart() {
 		return
 	}
-	if next := p.queue.Advance(time.Now()); !next.IsZero() {
+	if next := p.backlog.Advance(time.Now()); !next.IsZero() {
 		p.timer.Reset(time.Until(next))
 	}
-	for n := p.queue.Ready(); n > 0 && p.workers < p.m.Concurrency; n-- {
+	for n := p.backlog.Ready(); n > 0 && p.workers < p.m.Concurrency; n-- {
 		p.workers++
 		p.m.running.Go(p.work)
 	}
@@ -57,7 +57,7 @@ func (p *Partition) takeOwn() []Run {
 	defer p.mu.Unlock()
 	items, keys := p.m.Batch, p.m.Batch
 	if items == 1 { // A pipeline's transactions run in sequence, so it leaves keys for the other workers.
-		items, keys = p.m.PipelineDepth, max(1, p.queue.Ready()/p.m.Concurrency)
+		items, keys = p.m.PipelineDepth, max(1, p.backlog.Ready()/p.m.Concurrency)
 	}
 	batch := p.take(nil, items, keys)
 	if len(batch) == 0 {
@@ -66,16 +66,16 @@ func (p *Partition) takeOwn() []Run {
 	return batch
 }
 
-// fill adds items of other partitions while a batch has room. A fetch often brings one or two records of each, and a
+// fill adds deliveries of other partitions while a batch has room. A fetch often brings one or two records of each, and a
 // transaction costs several times as much as an event in it.
 func (m *Member) fill(batch []Run) []Run {
-	if m.Batch == 1 || batch[0].Items[0].Solo {
+	if m.Batch == 1 || batch[0].Deliveries[0].Solo {
 		return batch
 	}
 	room, counted := m.Batch, 0
 	for _, p := range m.Owned() {
 		for ; counted < len(batch); counted++ {
-			room -= len(batch[counted].Items)
+			room -= len(batch[counted].Deliveries)
 		}
 		if room > 0 && p != batch[0].From {
 			p.locked(func() { batch = p.take(batch, room, room) })
@@ -84,12 +84,12 @@ func (m *Member) fill(batch []Run) []Run {
 	return batch
 }
 
-// take appends ready items to a batch. p.mu is held.
+// take appends ready deliveries to a batch. p.mu is held.
 func (p *Partition) take(batch []Run, items, keys int) []Run {
 	if !p.mayStart() || p.busy >= p.m.Concurrency {
 		return batch
 	}
-	runs := p.queue.Take(items, keys, len(batch) > 0)
+	runs := p.backlog.Take(items, keys, len(batch) > 0)
 	for _, r := range runs {
 		batch = append(batch, Run{r, p, p.doubts.Load()})
 	}
@@ -97,15 +97,15 @@ func (p *Partition) take(batch []Run, items, keys int) []Run {
 	return batch
 }
 
-// takeBack puts this partition's runs from the front of a batch back into its queue, and returns the rest.
+// takeBack puts this partition's runs from the front of a batch back into its backlog, and returns the rest.
 func (p *Partition) takeBack(batch []Run) []Run {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for ; len(batch) > 0 && batch[0].From == p; batch = batch[1:] {
-		if batch[0].Items[0].Done {
+		if batch[0].Deliveries[0].Done {
 			p.m.advanced.Store(true)
 		}
-		p.queue.Return(batch[0].Run)
+		p.backlog.Return(batch[0].Run)
 	}
 	p.starved = time.Time{}
 	if p.busy--; p.closing && p.busy == 0 {

@@ -13,7 +13,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// ErrLoading ends a round, and counts as an outage.
+// ErrLoading ends a checkpoint, and counts as an outage.
 var ErrLoading = errors.New("it has no primary key, as while a dump is being loaded")
 
 // Server identifies one run of a database server, and the table of positions in it. On SQLite it is always zero.

@@ -220,7 +220,7 @@ func (p *Pool) dropIdle(ctx context.Context) {
 	}
 }
 
-// Borrow runs a round. Nothing waits for it, so it is no active attempt.
+// Borrow runs a checkpoint. Nothing waits for it, so it is no active attempt.
 func (p *Pool) Borrow(parent context.Context, f func(context.Context, position.Database) error) failure.Attempt {
 	// On SQLite it waits for any handler's write lock, so it must not hold the connection that the handler may need next.
 	if _, size := p.usage(); size > 1 && p.Dialect == outbox.SQLite {

@@ -20,7 +20,7 @@ func (p *Pool) Expect(ctx context.Context, s position.Server) {
 	}
 }
 
-// Expected returns that server, or nil if no round has named one.
+// Expected returns that server, or nil if no checkpoint has named one.
 func (p *Pool) Expected() *position.Server { return p.server.Load() }
 
 func (p *Pool) expects(s position.Server) bool {

@@ -13,7 +13,7 @@ var chainBugs = []planted{
 	{"the note is not in the handler's transaction", []change{{"../inbox/consumer/attempt.go",
 		"\thandled := false\n", `	if note, err := t.DB.BeginTx(ctx, t.TxOptions); err == nil {
 		defer func() { _ = note.Rollback() }()
-		if j.fresh, err = t.Fence.Apply(ctx, note, j.record, doNothing); err != nil || !j.fresh {
+		if d.fresh, err = t.Fence.Apply(ctx, note, d.record, doNothing); err != nil || !d.fresh {
 			return err
 		}
 		if err := note.Commit(); err != nil {
@@ -23,12 +23,12 @@ var chainBugs = []planted{
 	}
 	handled := false
 `}}, "TestChain$/postgres"},
-	{"offsets are committed before the handler's transaction", []change{{"../internal/backlog/queue.go",
+	{"offsets are committed before the handler's transaction", []change{{"../internal/backlog/backlog.go",
 		"\tq.add(it)\n", "\tq.add(it)\n\tit.finished = true\n\tq.settle()\n"}}, "TestChain$/postgres"},
-	{"events of a key are handled side by side", []change{{"../internal/backlog/queue.go",
+	{"events of a key are handled side by side", []change{{"../internal/backlog/backlog.go",
 		"name := string(it.Record.Key)\n", "name := string(it.Record.Key) + string(rune(it.offset))\n"}}, "TestChain$/postgres"},
 	{"repetitions are not told", []change{{"../inbox/consumer/attempt.go",
-		"j.fresh = !j.hasID();", "j.fresh = true;"}}, "TestChain$/postgres"},
+		"d.fresh = !d.hasID();", "d.fresh = true;"}}, "TestChain$/postgres"},
 	{"later events of a key do not wait for what is parked", []change{{"../inbox/consumer/parked_lookup.go",
 		"behind && a.OnFailure == Park", "false"}}, "TestChain$/mysql"},
 }

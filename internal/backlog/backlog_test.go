@@ -9,30 +9,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// model is the list of unfinished items, beside the queue that is compared with it.
+// model is the list of unfinished deliveries, beside the queue that is compared with it.
 type model struct {
 	*testing.T
 	*rand.Rand
-	q     *Queue
+	q     *Backlog
 	now   time.Time
-	open  []*Item
+	open  []*Delivery
 	taken []Run
 }
 
 func (m *model) take() {
 	m.q.Advance(m.now)
 	limit, adding := 1+m.IntN(8), m.IntN(4) == 0
-	var items []*Item
+	var deliveries []*Delivery
 	for _, run := range m.q.Take(limit, 1+m.IntN(3), adding) {
-		ofKey := slices.DeleteFunc(slices.Clone(m.open), func(it *Item) bool { return it.Record.Key[0] != run.Items[0].Record.Key[0] })
-		if !slices.Equal(run.Items, ofKey[:len(run.Items)]) || slices.ContainsFunc(m.taken, func(r Run) bool { return r.Items[0] == ofKey[0] }) {
+		ofKey := slices.DeleteFunc(slices.Clone(m.open), func(it *Delivery) bool { return it.Record.Key[0] != run.Deliveries[0].Record.Key[0] })
+		if !slices.Equal(run.Deliveries, ofKey[:len(run.Deliveries)]) || slices.ContainsFunc(m.taken, func(r Run) bool { return r.Deliveries[0] == ofKey[0] }) {
 			m.Fatal("a run is not the front of a free key")
 		}
-		m.taken, items = append(m.taken, run), append(items, run.Items...)
+		m.taken, deliveries = append(m.taken, run), append(deliveries, run.Deliveries...)
 	}
-	for _, it := range items {
-		if len(items) > limit || it.Due.After(m.now) || it.Solo && (adding || len(items) > 1) {
-			m.Fatalf("took %+v among %d items", it, len(items))
+	for _, it := range deliveries {
+		if len(deliveries) > limit || it.Due.After(m.now) || it.Solo && (adding || len(deliveries) > 1) {
+			m.Fatalf("took %+v among %d deliveries", it, len(deliveries))
 		}
 	}
 }
@@ -40,14 +40,14 @@ func (m *model) take() {
 func (m *model) giveBack() {
 	i := m.IntN(len(m.taken))
 	run := m.taken[i]
-	done := m.IntN(len(run.Items) + 1)
-	for n, it := range run.Items {
+	done := m.IntN(len(run.Deliveries) + 1)
+	for n, it := range run.Deliveries {
 		if it.Done, it.Solo = n < done, m.IntN(3) == 0; m.IntN(3) == 0 {
 			it.Due = m.now.Add(time.Duration(m.IntN(50)))
 		}
 	}
 	m.q.Return(run)
-	m.taken, m.open = slices.Delete(m.taken, i, i+1), slices.DeleteFunc(m.open, func(it *Item) bool { return it.Done })
+	m.taken, m.open = slices.Delete(m.taken, i, i+1), slices.DeleteFunc(m.open, func(it *Delivery) bool { return it.Done })
 }
 
 func TestQueue_KeepsItsInvariantsAndDrains(t *testing.T) {
@@ -57,7 +57,7 @@ func TestQueue_KeepsItsInvariantsAndDrains(t *testing.T) {
 		for range 50 * records {
 			switch m.now = m.now.Add(1); {
 			case next < records && m.IntN(3) == 0:
-				m.open = append(m.open, NewItem(&kgo.Record{Offset: next, Key: []byte{byte(m.IntN(6))}}))
+				m.open = append(m.open, NewDelivery(&kgo.Record{Offset: next, Key: []byte{byte(m.IntN(6))}}))
 				m.q.Push(m.open[len(m.open)-1])
 				next++
 			case len(m.taken) > 0 && m.IntN(2) == 0:

@@ -31,7 +31,7 @@ var (
 // ErrRestarting ends an attempt before its handler, because the database did not answer since the event was taken.
 var ErrRestarting = errors.New("the partition is starting again")
 
-// ErrOtherServer ends an attempt that has not reached the server of the last round.
+// ErrOtherServer ends an attempt that has not reached the server of the last checkpoint.
 var ErrOtherServer = fmt.Errorf("%w, because another database server has answered", ErrRestarting)
 
 // SetupError is a mistake in the program that would fail every event. A handler that returns it stops the consumer, and the

@@ -32,7 +32,7 @@ var errStopping = errors.New("the consumer is stopping")
 
 // begin decides where each newly assigned partition is read from: at the group's offset if that still exists, and
 // otherwise as Options.Start and Options.OffsetLost say. The client calls it before the first fetch. A partition with a
-// position may yet start elsewhere (position.go).
+// position may yet start elsewhere (assignment.go).
 //
 // A partition whose leader does not list its bounds keeps the client's position, and delays no other. If its offset is
 // lost, the first fetch shows that.
@@ -63,7 +63,7 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 		topic, committed := at.Topic, from[at.Topic][at.Partition].EpochOffset().Offset
 		b, listed := known[at]
 		start, p := b.start, m.partition(at)
-		o := origin{offset: committed, answer: m.answer.Load()}
+		o := partitionOffsets{offset: committed, answer: m.answer.Load()}
 		if o.topicID, o.hasID = ids[topic]; listed {
 			o.log = &b
 		}
@@ -122,8 +122,8 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 func (p *Partition) begin(topicID [16]byte, start kgo.EpochOffset, committed, end int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.queue.StartAt(start.Offset); p.standing != nil {
-		p.standing.fetched = start.Offset
+	if p.backlog.StartAt(start.Offset); p.assignment != nil {
+		p.assignment.fetched = start.Offset
 	}
 	if p.topicID, p.end = topicID, end; start.Offset == committed {
 		p.committed, p.epoch = committed, start.Epoch // A report may commit the same offset again.

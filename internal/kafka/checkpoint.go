@@ -9,26 +9,26 @@ import (
 )
 
 const (
-	// roundEvery is how often positions are saved, unless offsets are to be committed more often.
-	roundEvery = time.Second
-	// lastRoundTimeout bounds the round before a partition is given up. If it fails, the inbox skips what is read again.
-	lastRoundTimeout = 2 * time.Second
+	// checkpointEvery is how often positions are saved, unless offsets are to be committed more often.
+	checkpointEvery = time.Second
+	// lastCheckpointTimeout bounds the checkpoint before a partition is given up. If it fails, the inbox skips what is read again.
+	lastCheckpointTimeout = 2 * time.Second
 	// maxPasses is enough to go back, find a row missing, insert it, and raise one that another member has inserted first.
 	maxPasses = 4
 )
 
-// keepPositions runs the rounds. An idle member runs them too, so that it notices a restore.
+// keepPositions runs the checkpoints. An idle member runs them too, so that it notices a restore.
 func (m *Member) keepPositions(ctx context.Context) {
-	ticks := time.NewTicker(min(roundEvery, m.CommitInterval))
+	ticks := time.NewTicker(min(checkpointEvery, m.CommitInterval))
 	defer ticks.Stop()
 	for m.Positions != nil {
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.assignments: // Its commit waits for a tick: with Latest, it would make other members' partitions count as new.
-			m.save(ctx, m.Owned())
+			m.checkpoint(ctx, m.Owned())
 		case <-ticks.C:
-			if m.save(ctx, m.Owned()); m.hasStarted.Swap(false) || m.CommitInterval <= roundEvery {
+			if m.checkpoint(ctx, m.Owned()); m.hasStarted.Swap(false) || m.CommitInterval <= checkpointEvery {
 				signal(m.saves)
 			}
 		}
@@ -44,23 +44,25 @@ func signal(c chan<- struct{}) {
 
 // saveLast saves what partitions have finished before they are given up.
 func (m *Member) saveLast(ctx context.Context, leaving []*Partition) {
-	ctx, cancel := context.WithTimeout(ctx, lastRoundTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lastCheckpointTimeout)
 	defer cancel()
 	changed := slices.DeleteFunc(slices.Clone(leaving), func(p *Partition) (unchanged bool) {
-		p.locked(func() { unchanged = p.standing == nil || p.standing.held || p.standing.saved == p.queue.Offset() })
+		p.locked(func() {
+			unchanged = p.assignment == nil || p.assignment.held || p.assignment.saved == p.backlog.Offset()
+		})
 		return unchanged
 	})
 	if len(changed) > 0 {
-		m.running.Go(func() { m.save(ctx, changed); cancel() })
+		m.running.Go(func() { m.checkpoint(ctx, changed); cancel() })
 		<-ctx.Done()
 	}
 }
 
-// save is one round. The Applier reports its failure, and the next round repeats it.
-func (m *Member) save(ctx context.Context, parts []*Partition) {
+// checkpoint saves the positions once. The Applier reports its failure, and the next checkpoint repeats it.
+func (m *Member) checkpoint(ctx context.Context, parts []*Partition) {
 	select {
-	case m.rounds <- struct{}{}:
-		defer func() { <-m.rounds }()
+	case m.checkpoints <- struct{}{}:
+		defer func() { <-m.checkpoints }()
 	case <-ctx.Done():
 		return
 	}

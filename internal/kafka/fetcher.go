@@ -15,8 +15,8 @@ import (
 // maxPoll bounds the records that one poll hands over.
 const maxPoll = 10_000
 
-// round is one poll, including the distribution of its records.
-type round struct {
+// fetch is one poll, including the distribution of its records.
+type fetch struct {
 	stop context.CancelFunc
 	done chan struct{}
 }
@@ -30,8 +30,8 @@ func (m *Member) poll(ctx context.Context) {
 	defer seekAgain.Stop()
 	for ctx.Err() == nil {
 		waiting, stop := context.WithCancel(ctx)
-		r := &round{stop: stop, done: make(chan struct{})}
-		m.round.Store(r)
+		r := &fetch{stop: stop, done: make(chan struct{})}
+		m.fetch.Store(r)
 		switch {
 		case !m.seeks.Swap(false):
 		case m.applySeeks(client):
@@ -47,10 +47,10 @@ func (m *Member) poll(ctx context.Context) {
 	}
 }
 
-// interruptPoll ends the current round, so that its records cannot reach a later assignment of the same partition. A lost
+// interruptPoll ends the current poll, so that its records cannot reach a later assignment of the same partition. A lost
 // partition yields records until its callback has returned, so this is repeated before each assignment.
 func (m *Member) interruptPoll() {
-	if r := m.round.Load(); r != nil {
+	if r := m.fetch.Load(); r != nil {
 		r.stop()
 		<-r.done
 	}
@@ -102,7 +102,7 @@ func (m *Member) fetchFailed(at TopicPartition, p *Partition, err error) {
 			return
 		}
 		resumeLater()
-		p.locked(func() { err = fmt.Errorf("from offset %d: %w", max(0, p.queue.Expected()), err) })
+		p.locked(func() { err = fmt.Errorf("from offset %d: %w", max(0, p.backlog.Expected()), err) })
 	}
 	// The client repeats an error while it lasts, but an idle partition never shows that it has ended.
 	if m.Health.ReportFor(2*metadataAge, problemFetch(at), m.unreadable(at, fmt.Errorf("read %s: %w", at, err))) {

@@ -10,7 +10,7 @@ import (
 func TestItem_LeavesTheFetchItCameIn(t *testing.T) {
 	t.Parallel()
 	fetch := []byte("keyvaluehead")
-	it := NewItem(&kgo.Record{
+	it := NewDelivery(&kgo.Record{
 		Key: fetch[:3], Value: fetch[3:8], Offset: 7, Topic: "orders",
 		Headers: []kgo.RecordHeader{{Key: "a", Value: fetch[8:]}, {Key: "b"}, {Key: "c", Value: []byte{}}},
 	})
@@ -27,7 +27,7 @@ func TestItem_LeavesTheFetchItCameIn(t *testing.T) {
 	if r.Headers[1].Value != nil || r.Headers[2].Value == nil {
 		t.Fatal("null and empty are told apart no longer")
 	}
-	if NewItem(&kgo.Record{Key: []byte{}}).Record.Value != nil {
+	if NewDelivery(&kgo.Record{Key: []byte{}}).Record.Value != nil {
 		t.Fatal("a tombstone became an empty value")
 	}
 }

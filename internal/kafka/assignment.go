@@ -13,11 +13,11 @@ import (
 	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
-// standing is how far a partition has got in this member's database. The partition's mutex guards it.
+// assignment is how far a partition has got in this member's database. The partition's mutex guards it.
 //
 // A partition is fetched from Kafka's offset at once, but is held until its row has been read. That usually confirms the
 // offset, and otherwise the records are dropped.
-type standing struct {
+type assignment struct {
 	name position.Row // It is zero until the offset and the topic's id are known.
 	got  time.Time    // When it was assigned to this member.
 
@@ -31,14 +31,14 @@ type standing struct {
 	assigned int64         // The time in that mark.
 	row      int64         // The row as it was last read.
 	needs    int64         // What the row of a held partition must first be raised to, or None.
-	log      *bounds       // The bounds that the next round must compare with the row, if any.
+	log      *bounds       // The bounds that the next checkpoint must compare with the row, if any.
 }
 
 // anyBounds stand for those that are not known. A fetch then shows whether the offset exists.
 var anyBounds = bounds{end: math.MaxInt64}
 
-// origin is what an assignment has brought.
-type origin struct {
+// partitionOffsets is what Kafka has said of a partition that was just assigned.
+type partitionOffsets struct {
 	offset  int64 // The group's, or negative.
 	latest  bool  // Options.Start has chosen it.
 	answer  *kmsg.OffsetFetchResponse
@@ -47,10 +47,10 @@ type origin struct {
 	log     *bounds // It is nil if the leader has not answered.
 }
 
-func (o origin) complete() bool { return o.hasID && (o.offset >= 0 || o.log != nil) }
+func (o partitionOffsets) complete() bool { return o.hasID && (o.offset >= 0 || o.log != nil) }
 
 // markAt never takes an offset for an operator's without having seen its metadata.
-func (o origin) markAt(at TopicPartition) (mark position.Mark, assigned int64) {
+func (o partitionOffsets) markAt(at TopicPartition) (mark position.Mark, assigned int64) {
 	if o.latest {
 		return position.Unmarked, 0
 	}
@@ -69,7 +69,7 @@ func (o origin) markAt(at TopicPartition) (mark position.Mark, assigned int64) {
 }
 
 // learn asks Kafka for what the assignment could not find out.
-func (p *Partition) learn(o origin) {
+func (p *Partition) learn(o partitionOffsets) {
 	for n := 1; !o.complete(); n++ {
 		if wait.For(p.closed, p.m.Backoff.Pause(n)) {
 			return
@@ -83,9 +83,9 @@ func (p *Partition) learn(o origin) {
 	p.track(o)
 }
 
-// track hands a partition to the rounds, as soon as its row can be named.
-func (p *Partition) track(o origin) {
-	if p.standing == nil {
+// track hands a partition to the checkpoints, as soon as its row can be named.
+func (p *Partition) track(o partitionOffsets) {
+	if p.assignment == nil {
 		return
 	} else if !o.complete() {
 		p.m.running.Go(func() { p.learn(o) })
@@ -93,7 +93,7 @@ func (p *Partition) track(o origin) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.standing
+	s := p.assignment
 	p.topicID, s.name, s.log = o.topicID, position.RowOf(p.At.Topic, o.topicID, p.At.Partition), o.log
 	s.mark, s.assigned = o.markAt(p.At)
 	s.latest = o.latest
@@ -114,19 +114,21 @@ func (m *Member) Distrust() {
 }
 
 // held requires p.mu.
-func (p *Partition) held() bool { return p.awaitsRound || p.standing != nil && p.standing.held }
+func (p *Partition) held() bool {
+	return p.awaitsCheckpoint || p.assignment != nil && p.assignment.held
+}
 
 // hold requires p.mu.
 func (p *Partition) hold() {
-	if s := p.standing; s != nil {
+	if s := p.assignment; s != nil {
 		s.held, s.needs = true, position.None
-	} else if p.awaitsRound = p.m.Positions != nil; !p.awaitsRound {
+	} else if p.awaitsCheckpoint = p.m.Positions != nil; !p.awaitsCheckpoint {
 		return
 	}
 	p.doubts.Add(1)
 }
 
-// claim is what one partition asks of a round.
+// claim is what one partition asks of a checkpoint.
 type claim struct {
 	position.Rise // To is None if it only reads, and From if the row is missing.
 	name          position.Row
@@ -134,17 +136,17 @@ type claim struct {
 	log           *bounds // Only bounds from before the row was read can show a gap.
 }
 
-// claim returns false if the partition takes no part in rounds.
+// claim returns false if the partition takes no part in checkpoints.
 func (p *Partition) claim() (claim, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.standing
+	s := p.assignment
 	if s == nil {
-		return claim{doubts: p.doubts.Load()}, p.awaitsRound
+		return claim{doubts: p.doubts.Load()}, p.awaitsCheckpoint
 	} else if s.name == (position.Row{}) {
 		return claim{}, false
 	}
-	c := claim{position.Rise{From: s.row, To: p.queue.Offset()}, s.name, p.doubts.Load(), s.log}
+	c := claim{position.Rise{From: s.row, To: p.backlog.Offset()}, s.name, p.doubts.Load(), s.log}
 	if s.held {
 		c.To = s.needs
 	}
@@ -159,12 +161,12 @@ func (p *Partition) settle(c claim, rows map[position.Row]int64) (again bool) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.standing
+	s := p.assignment
 	if c.doubts != p.doubts.Load() {
 		return true
 	}
 	if s == nil {
-		p.awaitsRound = false
+		p.awaitsCheckpoint = false
 		p.m.Applier.Restarted()
 		p.startWorkers()
 		return false
@@ -191,7 +193,7 @@ func (p *Partition) settle(c claim, rows map[position.Row]int64) (again bool) {
 
 // start decides where a held partition is read from, and reports whether its row must first be raised. p.mu is held.
 func (p *Partition) start(rows map[position.Row]int64) (again bool) {
-	s := p.standing
+	s := p.assignment
 	b := *cmp.Or(s.log, &anyBounds)
 	if !s.started && s.row != position.None && s.needs == position.None { // Its earlier owner need not have committed.
 		p.inherited.Store(b.end)
@@ -219,11 +221,11 @@ func (p *Partition) start(rows map[position.Row]int64) (again bool) {
 			"offset", s.saved, "position", row, "meaning", "the database was restored, or a member with another database has read for this group")
 	}
 	switch {
-	case s.started && p.queue.Restart(start):
+	case s.started && p.backlog.Restart(start):
 		p.seek()
 	case !s.started && start != s.fetched:
-		p.queue = backlog.New(p.m.KeylessUnordered)
-		p.queue.StartAt(start)
+		p.backlog = backlog.New(p.m.KeylessUnordered)
+		p.backlog.StartAt(start)
 		p.seek()
 	}
 	if p.doubts.Load() > 0 {
@@ -247,28 +249,28 @@ func (p *Partition) warnOfUnseen(f position.Facts, rows map[position.Row]int64) 
 	if f.Row != position.None {
 		return
 	}
-	if reached := position.Predecessor(rows, p.standing.name); reached != position.None {
+	if reached := position.Predecessor(rows, p.assignment.name); reached != position.None {
 		p.log.Warn("this database has a position in an earlier topic with this name, so the topic was recreated", "old_position", reached,
 			"meaning", "this database will never get what the old topic had from that offset on")
 	}
 }
 
 // passDeleted follows a fetch from before the log's start. Records below the row are no loss. At a gap, the events that were
-// fetched before it are still applied, and each round looks again. p.mu is held.
+// fetched before it are still applied, and each checkpoint looks again. p.mu is held.
 func (p *Partition) passDeleted(b bounds) {
-	if reached := max(p.queue.Expected(), p.standing.row); reached < b.start {
+	if reached := max(p.backlog.Expected(), p.assignment.row); reached < b.start {
 		p.reportGap(reached, b)
 		return
 	}
-	p.standing.log = nil
+	p.assignment.log = nil
 	p.m.Health.Clear(problemGap(p.At))
-	p.queue.SkipTo(b.start)
+	p.backlog.SkipTo(b.start)
 	p.seek()
 }
 
 // lose stops the consumer for an offset beyond the log's end. p.mu is held.
 func (p *Partition) lose(offset int64, b bounds) {
 	p.hold()
-	p.standing.name = position.Row{}
+	p.assignment.name = position.Row{}
 	p.m.Fail(p.m.outOfRange(p.At, offset, b, p.At))
 }

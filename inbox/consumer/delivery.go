@@ -15,10 +15,10 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// job is a decoded record during one attempt.
-type job struct {
+// delivery is a decoded record during one attempt.
+type delivery struct {
 	*tries
-	item    *backlog.Item
+	queued  *backlog.Delivery
 	from    *kafka.Partition
 	doubts  int64 // Those of its run.
 	event   Event
@@ -66,41 +66,41 @@ type tries struct {
 }
 
 // hasID is false for an event that Options.ID lets pass without deduplication.
-func (j *job) hasID() bool { return j.event.ID != "" }
+func (d *delivery) hasID() bool { return d.event.ID != "" }
 
-func (j *job) parkedKey() [2]string { return [2]string{j.event.Topic, inbox.KeyText(j.event.Key)} }
+func (d *delivery) parkedKey() [2]string { return [2]string{d.event.Topic, inbox.KeyText(d.event.Key)} }
 
-func (j *job) String() string {
-	return fmt.Sprintf("event %q at %s-%d offset %d", j.id, j.event.Topic, j.event.Partition, j.event.Offset)
+func (d *delivery) String() string {
+	return fmt.Sprintf("event %q at %s-%d offset %d", d.id, d.event.Topic, d.event.Partition, d.event.Offset)
 }
 
-// batch holds the jobs of one attempt. Those of one key are in order.
-type batch []*job
+// batch holds the deliveries of one attempt. Those of one key are in order.
+type batch []*delivery
 
 // records returns the events that the fence must see.
 func (b batch) records() []inbox.Record {
 	records := make([]inbox.Record, 0, len(b))
-	for _, j := range b {
-		if j.hasID() {
-			records = append(records, j.record)
+	for _, d := range b {
+		if d.hasID() {
+			records = append(records, d.record)
 		}
 	}
 	return records
 }
 
-// keepFresh takes the fence's answers for records, and returns the jobs that are no duplicates.
+// keepFresh takes the fence's answers for records, and returns the deliveries that are no duplicates.
 func (b batch) keepFresh(answers []bool) batch {
-	for _, j := range b {
-		if j.fresh = true; j.hasID() {
-			j.fresh, answers = answers[0], answers[1:]
+	for _, d := range b {
+		if d.fresh = true; d.hasID() {
+			d.fresh, answers = answers[0], answers[1:]
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(b), func(j *job) bool { return !j.fresh })
+	return slices.DeleteFunc(slices.Clone(b), func(d *delivery) bool { return !d.fresh })
 }
 
 // reduce returns an error that a handler of these events can have caused, as logs, the status and dead letters may show it.
 func (b batch) reduce(err error) error {
-	if slices.ContainsFunc(b, func(j *job) bool { return j.decrypted }) {
+	if slices.ContainsFunc(b, func(d *delivery) bool { return d.decrypted }) {
 		return failure.Conceal(err)
 	}
 	return failure.Reduce(err)
@@ -109,25 +109,25 @@ func (b batch) reduce(err error) error {
 // rowLocks is the txn.Subject of a batch. Its transaction locks the events' rows in the parked table and in the fence.
 type rowLocks struct {
 	*applier
-	jobs batch
+	deliveries batch
 }
 
-func (l rowLocks) String() string { return l.jobs[0].String() }
+func (l rowLocks) String() string { return l.deliveries[0].String() }
 
 func (l rowLocks) HasLocks() bool {
-	return !slices.ContainsFunc(l.jobs, func(j *job) bool { return !l.remembers(j) || j.release })
+	return !slices.ContainsFunc(l.deliveries, func(d *delivery) bool { return !l.remembers(d) || d.release })
 }
 
 // Lock tries every event, because duplicates hold no lock, and neither do those that a pipeline has already committed.
 func (l rowLocks) Lock(ctx context.Context, tx outbox.Tx) (err error) {
-	for i := 0; i < len(l.jobs) && err == nil; i++ {
+	for i := 0; i < len(l.deliveries) && err == nil; i++ {
 		ctx, cancel := context.WithTimeout(ctx, txn.LockTimeout)
-		j := l.jobs[i]
-		if j.wasParked && !l.holds() || j.copy != nil {
-			err = l.insertParked(ctx, tx, j)
+		d := l.deliveries[i]
+		if d.wasParked && !l.holds() || d.copy != nil {
+			err = l.insertParked(ctx, tx, d)
 		}
 		if err == nil {
-			_, err = l.isApplied(ctx, tx, j)
+			_, err = l.isApplied(ctx, tx, d)
 		}
 		cancel()
 	}

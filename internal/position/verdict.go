@@ -32,7 +32,7 @@ func AgeOf(before, now map[Row]int64) Age {
 	return Current
 }
 
-// Findings are what a round learns before it writes.
+// Findings are what a checkpoint learns before it writes.
 type Findings struct {
 	SameServer, SameDatabase, SameTable bool
 	Positions                           Age

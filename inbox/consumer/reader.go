@@ -21,8 +21,8 @@ import (
 // maxParkedID is the parked table's limit, in bytes. An event whose id is longer, or is not text, is parked under its position.
 const maxParkedID = 255
 
-// read decodes an item for one attempt.
-func (o *Options) read(from *kafka.Partition, it *backlog.Item) *job {
+// read decodes a delivery for one attempt.
+func (o *Options) read(from *kafka.Partition, it *backlog.Delivery) *delivery {
 	if it.State == nil {
 		it.State = &tries{}
 	}
@@ -32,40 +32,40 @@ func (o *Options) read(from *kafka.Partition, it *backlog.Item) *job {
 		Topic: r.Topic, Partition: r.Partition, Offset: r.Offset,
 		Headers: make([]Header, 0, len(r.Headers)), payloadColumns: o.PayloadColumns,
 	}
-	j := &job{tries: it.State.(*tries), item: it, from: from, wasParked: o.isOwnTopic(r.Topic), originTime: r.Timestamp}
+	d := &delivery{tries: it.State.(*tries), queued: it, from: from, wasParked: o.isOwnTopic(r.Topic), originTime: r.Timestamp}
 	for _, h := range r.Headers {
-		if j.wasParked && j.readCopyHeader(&e, h) {
+		if d.wasParked && d.readCopyHeader(&e, h) {
 			continue
 		}
-		j.fromOutbox = j.fromOutbox || h.Key == replaytime.Header
-		j.originTime = replaytime.Earliest(j.originTime, h.Key, h.Value)
+		d.fromOutbox = d.fromOutbox || h.Key == replaytime.Header
+		d.originTime = replaytime.Earliest(d.originTime, h.Key, h.Value)
 		e.Headers = append(e.Headers, Header{Name: h.Key, Value: h.Value})
 	}
 	describe(&e, o.TypeHeaders)
-	e.Attempt = j.past + j.failures + 1
+	e.Attempt = d.past + d.failures + 1
 	undecodable := unwrap(&e, o.ID)
-	j.record = inbox.Record{
+	d.record = inbox.Record{
 		Topic: e.Topic, Partition: e.Partition, Offset: e.Offset, Time: r.Timestamp,
 		Key: e.Key, Value: e.Payload, Headers: e.Headers,
 	}
-	e.ID, j.invalid = o.ID.ID(j.record)
-	j.invalid = cmp.Or(undecodable, j.invalid)
-	if j.discard && j.id != "" { // A discard has no payload, where the id may have been.
-		e.ID = j.id
+	e.ID, d.invalid = o.ID.ID(d.record)
+	d.invalid = cmp.Or(undecodable, d.invalid)
+	if d.discard && d.id != "" { // A discard has no payload, where the id may have been.
+		e.ID = d.id
 	} else if o.standardInbox && o.ID.Headers == nil { // Another table may have no room for a source.
 		if id := sourcedID(e); id != "" {
-			e.ID, j.bareID = id, e.ID
+			e.ID, d.bareID = id, e.ID
 		}
 	}
 	// A copy keeps the id under which it was parked, even if the consumer would now find another.
-	if j.record.EventID = e.ID; !isParkable(j.id) {
-		j.id = e.ID
+	if d.record.EventID = e.ID; !isParkable(d.id) {
+		d.id = e.ID
 	}
-	if !isParkable(j.id) {
-		j.id = positionID(j.record)
+	if !isParkable(d.id) {
+		d.id = positionID(d.record)
 	}
-	j.event = e
-	return j
+	d.event = e
+	return d
 }
 
 func positionID(r inbox.Record) string {
@@ -78,7 +78,7 @@ func isParkable(id string) bool {
 }
 
 // readCopyHeader reads a header that this package wrote and reports whether it was one.
-func (j *job) readCopyHeader(e *Event, h kgo.RecordHeader) bool {
+func (d *delivery) readCopyHeader(e *Event, h kgo.RecordHeader) bool {
 	value := string(h.Value)
 	switch h.Key {
 	case HeaderTopic:
@@ -89,25 +89,25 @@ func (j *job) readCopyHeader(e *Event, h kgo.RecordHeader) bool {
 	case HeaderOffset:
 		e.Offset, _ = strconv.ParseInt(value, 10, 64)
 	case HeaderAttempts:
-		j.past, _ = strconv.Atoi(value)
+		d.past, _ = strconv.Atoi(value)
 	case HeaderFirst:
-		j.pastFailure, _ = time.Parse(time.RFC3339, value)
+		d.pastFailure, _ = time.Parse(time.RFC3339, value)
 	case copytopic.HeaderTime:
 		if at, err := time.Parse(time.RFC3339, value); err == nil {
-			j.originTime, e.Time = at, at.Local()
+			d.originTime, e.Time = at, at.Local()
 		}
 	case copytopic.HeaderUnapplied:
-		j.parkedAsNew = true
+		d.parkedAsNew = true
 	case copytopic.HeaderSkipped:
-		j.skipped = true
+		d.skipped = true
 	case copytopic.HeaderBackfill:
-		j.backfilled = true
+		d.backfilled = true
 	case HeaderEventID:
-		j.id = value
+		d.id = value
 	case HeaderReplayDiscard:
-		j.discard = true
+		d.discard = true
 	case HeaderReplayRelease:
-		j.release = true
+		d.release = true
 	}
 	return describesCopy(h.Key)
 }
@@ -135,20 +135,20 @@ func firstHeader(e Event, names ...string) string {
 // copies never see the plaintext.
 func (o *Options) decrypted(b batch) (events []Event, err error) {
 	events = make([]Event, len(b))
-	for i, j := range b {
+	for i, d := range b {
 		e := &events[i]
-		if *e = j.event; o.Decrypt == nil || e.Payload == nil {
+		if *e = d.event; o.Decrypt == nil || e.Payload == nil {
 			continue
 		}
 		// An id from a JSON header keeps its quotes, because inboxes hold it so. Fields are encrypted for the id inside.
-		id, isJSON := headerText([]byte(cmp.Or(j.bareID, e.ID)))
-		if e.Payload, err = o.Decrypt(id, j.event.Payload); err != nil && isJSON {
-			e.Payload, err = o.Decrypt(e.ID, j.event.Payload)
+		id, isJSON := headerText([]byte(cmp.Or(d.bareID, e.ID)))
+		if e.Payload, err = o.Decrypt(id, d.event.Payload); err != nil && isJSON {
+			e.Payload, err = o.Decrypt(e.ID, d.event.Payload)
 		}
 		if err != nil {
 			return nil, classify(ClassUndecodable, err)
 		}
-		j.decrypted = !bytes.Equal(e.Payload, j.event.Payload)
+		d.decrypted = !bytes.Equal(e.Payload, d.event.Payload)
 	}
 	return events, nil
 }

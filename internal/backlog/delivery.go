@@ -8,11 +8,11 @@ import (
 	"github.com/postrider/postrider/internal/position/offsetmeta"
 )
 
-// finishedCost is the memory that a finished item takes while an older one is unfinished.
+// finishedCost is the memory that a finished delivery takes while an older one is unfinished.
 const finishedCost = 64
 
-// Item is one record in a queue. Its exported fields belong to the worker that has taken it.
-type Item struct {
+// Delivery is one record in a backlog. Its exported fields belong to the worker that has taken it.
+type Delivery struct {
 	Record *kgo.Record
 	Due    time.Time // It is not taken before this time, unless that is zero.
 	Solo   bool      // It needs a worker to itself, so that it holds up no other key.
@@ -20,15 +20,15 @@ type Item struct {
 	State  any       // What the worker must remember between tries.
 
 	Failure *offsetmeta.Failure // Why its last try failed. A worker replaces it, and never changes it.
-	Origin  *string             // The topic of a copy's original. It does not change once the item is queued.
+	Origin  *string             // The topic of a copy's original. It does not change once the delivery is queued.
 
 	offset   int64
 	cost     int
 	finished bool
 }
 
-// NewItem copies a record. The original points into a fetch response, so one waiting record would keep megabytes alive.
-func NewItem(r *kgo.Record) *Item {
+// NewDelivery copies a record. The original points into a fetch response, so one waiting record would keep megabytes alive.
+func NewDelivery(r *kgo.Record) *Delivery {
 	size, overhead := len(r.Key)+len(r.Value), 256
 	for _, h := range r.Headers {
 		size += len(h.Value)
@@ -47,5 +47,5 @@ func NewItem(r *kgo.Record) *Item {
 	for i, h := range r.Headers {
 		own.Headers[i] = kgo.RecordHeader{Key: h.Key, Value: clone(h.Value)}
 	}
-	return &Item{Record: &own, offset: r.Offset, cost: size + overhead}
+	return &Delivery{Record: &own, offset: r.Offset, cost: size + overhead}
 }
