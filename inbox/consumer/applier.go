@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/backlog"
 	"github.com/postrider/postrider/internal/backlog/failure"
 	"github.com/postrider/postrider/internal/base/health"
+	"github.com/postrider/postrider/internal/inbox/parked"
 	"github.com/postrider/postrider/internal/inbox/txn"
 	"github.com/postrider/postrider/internal/kafka"
 )
@@ -27,7 +28,7 @@ type applier struct {
 	pool    *txn.Pool
 	health  health.Board
 	backoff backlog.Backoff
-	parked  parkedTable
+	parked  *parked.Table
 	skipped skippedTypes
 
 	positions positions
@@ -43,9 +44,10 @@ type applier struct {
 }
 
 func newApplier(o *Options) *applier {
-	a := &applier{Options: o, parked: newParkedTable(o), positions: newPositions(o), backoff: o.Retry.backoff()}
+	a := &applier{Options: o, positions: newPositions(o), backoff: o.Retry.backoff()}
 	a.pool = txn.NewPool(txn.Config{DB: o.DB, Dialect: o.Dialect, TxOptions: o.TxOptions, MaxConcurrency: o.MaxConcurrency,
 		StallAfter: max(o.SlowHandler, health.MinStall), Health: &a.health, Log: o.Logger})
+	a.parked = a.newParkedTable()
 	a.pool.Opening = a.opening()
 	return a
 }

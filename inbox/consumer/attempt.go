@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/backlog/failure"
 	"github.com/postrider/postrider/internal/base/followup"
 	"github.com/postrider/postrider/internal/base/wait"
+	"github.com/postrider/postrider/internal/inbox/parked"
 	"github.com/postrider/postrider/internal/inbox/txn"
 	"github.com/postrider/postrider/outbox"
 )
@@ -26,9 +27,9 @@ type attempt struct {
 	limit      time.Duration // How long one event may hold up other keys, or zero if there are none.
 	slow       *time.Timer   // It enforces the limit.
 
-	handled bool      // A handler has begun, and may be what has broken the connection.
-	witness *delivery // The fence's record of this event shows whether the transaction has committed.
-	marked  []string  // See unfinished.go.
+	handled bool            // A handler has begun, and may be what has broken the connection.
+	witness *delivery       // The fence's record of this event shows whether the transaction has committed.
+	marked  []parked.Marker // See unfinished.go.
 
 	serverChecked bool // See server.go.
 }

@@ -11,13 +11,14 @@ import (
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/decode/cloudevents"
 	"github.com/postrider/postrider/internal/decode/wrapper"
+	"github.com/postrider/postrider/internal/inbox/txn"
 	"github.com/postrider/postrider/outbox"
 )
 
 // unwrap replaces a structured CloudEvent with its data, and sets content-type, ce_id and ce_source to match. It leaves another
 // producer's event alone if ids can identify it as it is, because existing handlers parse such envelopes themselves.
 func unwrap(e *Event, ids inbox.IDSource) error {
-	if !isStructured(*e) {
+	if !e.record().IsStructured() {
 		return nil
 	}
 	if e.Header(cloudevents.WrappedHeader) == nil {
@@ -39,20 +40,9 @@ func unwrap(e *Event, ids inbox.IDSource) error {
 	return nil
 }
 
-func isStructured(e Event) bool {
-	return e.Payload != nil && cloudevents.Structured(string(e.Header("content-type")))
-}
-
 // sourcedID returns the identity of another producer's CloudEvent, whose id is unique only within its source, or else "".
 func sourcedID(e Event) string {
-	if firstHeader(e, "event_id", "id") != "" || firstHeader(e, "ce_id") == "" {
-		return ""
-	}
-	source := firstHeader(e, "ce_source")
-	if source == "" && isStructured(e) {
-		event, _ := cloudevents.Parse(e.Payload)
-		source = event.Source
-	}
+	source := e.record().Source()
 	switch id := source + " " + e.ID; { // A source is a URI, and so has no space.
 	case source == "":
 		return ""
@@ -81,8 +71,8 @@ func (a *applier) findBareIDs(ctx context.Context, b batch) error {
 		// The subquery hides the name from the planner, which would scan a group that its statistics lack.
 		group = "(SELECT ?::text)"
 	}
-	query := "SELECT event_id FROM " + table + numbered(a.Dialect, " WHERE event_id IN (?"+strings.Repeat(", ?", len(args)-1)+") AND consumer_group = "+group)
-	stored, err := a.readOwn(ctx, query, append(args, a.Group)...)
+	query := "SELECT event_id FROM " + table + txn.Numbered(a.Dialect, " WHERE event_id IN (?"+strings.Repeat(", ?", len(args)-1)+") AND consumer_group = "+group)
+	stored, err := a.pool.ReadOwn(ctx, query, append(args, a.Group)...)
 	if err != nil {
 		return fmt.Errorf("look up events in inbox_events: %w", err)
 	}

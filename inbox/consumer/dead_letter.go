@@ -24,7 +24,7 @@ const maxReason = 1 << 10
 
 // pendingCopy is a failed event on its way to a retry topic or to the dead-letter topic.
 type pendingCopy struct {
-	kafka.Write
+	kafka.Letter
 	cause  error
 	took   time.Duration // The duration of its last attempt.
 	parked bool          // Its row is in the parked table, or it needs none.
@@ -59,7 +59,7 @@ func (a *applier) newCopy(d *delivery, cause error, took time.Duration) *pending
 		headers = append(headers, kgo.RecordHeader{Key: copytopic.HeaderSkipped, Value: []byte("1")})
 	}
 	record := &kgo.Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: headers}
-	return &pendingCopy{Write: kafka.Write{Record: record}, cause: cause, took: took, parked: passed}
+	return &pendingCopy{Letter: kafka.Letter{Record: record}, cause: cause, took: took, parked: passed}
 }
 
 // forward writes an event's copy and then parks it. A row without a copy would lose the event, whereas a copy without a row
@@ -72,7 +72,7 @@ func (a *applier) forward(d *delivery) {
 	if !a.remembers(d) && !a.park(d) {
 		return
 	}
-	if err := a.member.Produce(d.from.Ctx, &c.Write); err != nil {
+	if err := a.member.DeadLetters.Write(d.from.Ctx, &c.Letter); err != nil {
 		d.waits++
 		d.queued.Due = time.Now().Add(a.backoff.Pause(d.waits))
 		d.explainWait(offsetmeta.Forward, nil)
@@ -105,7 +105,7 @@ func (a *applier) park(d *delivery) bool {
 	}
 	result := a.pool.Run(d.from.Ctx, rowLocks{a, batch{d}}, func(ctx context.Context, tx *txn.Tx) error {
 		t, applied := &attempt{applier: a, tx: tx, deliveries: batch{d}}, false
-		err := a.insertParked(ctx, t.rows(), d)
+		err := a.parked.Insert(ctx, t.rows(), d.parkedRow())
 		if err = cmp.Or(err, batch{d}.checkTrust()); err == nil && a.remembers(d) {
 			err = t.undone(ctx, func() (err error) { applied, err = a.isApplied(ctx, t.rows(), d); return err })
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/internal/backlog"
 	"github.com/postrider/postrider/internal/backlog/failure"
 	"github.com/postrider/postrider/internal/base/health"
+	"github.com/postrider/postrider/internal/inbox/parked"
 	"github.com/postrider/postrider/internal/inbox/txn"
 	"github.com/postrider/postrider/internal/kafka"
 	"github.com/postrider/postrider/outbox"
@@ -70,6 +71,10 @@ func (d *delivery) hasID() bool { return d.event.ID != "" }
 
 func (d *delivery) parkedKey() [2]string { return [2]string{d.event.Topic, inbox.KeyText(d.event.Key)} }
 
+func (d *delivery) parkedRow() parked.Row {
+	return parked.Row{ID: d.id, Topic: d.event.Topic, Key: inbox.KeyText(d.event.Key), Partition: d.event.Partition, Offset: d.event.Offset}
+}
+
 func (d *delivery) String() string {
 	return fmt.Sprintf("event %q at %s-%d offset %d", d.id, d.event.Topic, d.event.Partition, d.event.Offset)
 }
@@ -124,7 +129,7 @@ func (l rowLocks) Lock(ctx context.Context, tx outbox.Tx) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, txn.LockTimeout)
 		d := l.deliveries[i]
 		if d.wasParked && !l.holds() || d.copy != nil {
-			err = l.insertParked(ctx, tx, d)
+			err = l.parked.Insert(ctx, tx, d.parkedRow())
 		}
 		if err == nil {
 			_, err = l.isApplied(ctx, tx, d)

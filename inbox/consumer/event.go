@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/internal/decode"
 )
 
 // Event is a decoded record. Do not change its bytes, or keep them after the handler returns.
@@ -51,3 +52,5 @@ type Handler func(ctx context.Context, tx *sql.Tx, e Event) error
 // partitions, and those of one key are in order. The rules of Handler apply to the whole call. Its error names no event, so
 // after any error, even RetryAfter, it gets the same events again one at a time.
 type BatchHandler func(ctx context.Context, tx *sql.Tx, events []Event) error
+
+func (e Event) record() decode.Record { return decode.Record{Value: e.Payload, Header: e.Header} }

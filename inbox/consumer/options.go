@@ -216,6 +216,8 @@ type Options struct {
 
 const minBufferedBytes = 1 << 20
 
+var defaultTypeHeaders = []string{"event_type", "ce_type", "eventType"}
+
 var topicName = regexp.MustCompile(`^[\w.-]{1,249}$`)
 
 func (o Options) withDefaults() Options {

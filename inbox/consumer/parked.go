@@ -2,67 +2,21 @@ package consumer
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/internal/backlog"
 	"github.com/postrider/postrider/internal/base/shellquote"
+	"github.com/postrider/postrider/internal/inbox/parked"
 	"github.com/postrider/postrider/outbox"
 )
 
-// parkedTable holds the statements for the table of unapplied events that are in a retry or dead-letter topic.
-type parkedTable struct {
-	name, insert, remove, own, any, earlier, order, keys, applied, release string
-}
-
-func newParkedTable(o *Options) parkedTable {
-	d := o.Dialect
-	quoted, _ := d.QuoteTable(o.ParkedTable)
-	events, _ := d.QuoteTable(o.Inbox.Table)
-	// Only the libraries for Python and Spring have left rows of applied events, and they know only the standard inbox.
-	applied := "1 = 0"
-	if o.standardInbox {
-		applied = "EXISTS (SELECT 1 FROM INBOX e WHERE e.consumer_group = p.consumer_group AND e.event_id = p.event_id)"
+func (a *applier) newParkedTable() *parked.Table {
+	if !a.standardInbox {
+		return parked.New(a.pool, a.Group, a.ParkedTable, "")
 	}
-	names := strings.NewReplacer("TABLE", quoted, "INBOX", events)
-	bind := func(query string) string { return names.Replace(numbered(d, query)) }
-	conflict := " ON CONFLICT (consumer_group, event_id) DO NOTHING"
-	if d == outbox.MySQL || d == outbox.MariaDB {
-		conflict = " ON DUPLICATE KEY UPDATE consumer_group = consumer_group"
-	}
-	ofKey := "SELECT event_id, " + applied + " FROM TABLE p WHERE consumer_group = ? AND topic = ? AND record_key = ? AND event_id <> ?"
-	return parkedTable{
-		name: quoted,
-		insert: bind("INSERT INTO TABLE (consumer_group, event_id, topic, record_key, kafka_partition, kafka_offset)" +
-			" VALUES (?, ?, ?, ?, ?, ?)" + conflict),
-		remove:  bind("DELETE FROM TABLE WHERE consumer_group = ? AND event_id = ?"),
-		release: bind("DELETE FROM TABLE WHERE consumer_group = ? AND topic = ? AND record_key = ? AND kafka_partition = ? AND kafka_offset < ?"),
-		own:     bind("SELECT event_id, " + applied + " FROM TABLE p WHERE consumer_group = ? AND event_id = ?"),
-		any:     bind(ofKey + " LIMIT 1"),
-		earlier: bind(ofKey + " AND kafka_partition = ? AND kafka_offset < ? LIMIT 1"),
-		order: bind("SELECT event_id FROM TABLE WHERE consumer_group = ? AND topic = ? AND record_key = ? " +
-			"ORDER BY parked_at, kafka_partition, kafka_offset LIMIT "),
-		applied: bind("SELECT event_id FROM TABLE p WHERE consumer_group = ? AND topic = ? AND " + applied + " LIMIT 1000"),
-		keys: bind("SELECT DISTINCT record_key FROM TABLE WHERE consumer_group = ? AND topic = ? LIMIT " +
-			strconv.Itoa(backlog.MaxParkedKeys+1)),
-	}
-}
-
-// numbered turns each ? into the dialect's placeholder.
-func numbered(d outbox.Dialect, query string) string {
-	if d != outbox.Postgres {
-		return query
-	}
-	parts := strings.Split(query, "?")
-	for n := 1; n < len(parts); n++ {
-		parts[n] = "$" + strconv.Itoa(n) + parts[n]
-	}
-	return strings.Join(parts, "")
+	return parked.New(a.pool, a.Group, a.ParkedTable, a.Inbox.Table)
 }
 
 // checkParking returns true for a redelivered event that is already parked, and an error for one that must be parked
@@ -113,31 +67,20 @@ func (a *applier) dateCopy(d *delivery) {
 	}
 }
 
-// insertParked adds an event's row if it is missing, and waits for any other transaction that is changing it.
-func (a *applier) insertParked(ctx context.Context, tx outbox.Tx, d *delivery) error {
-	key := sql.NullString{String: inbox.KeyText(d.event.Key)}
-	key.Valid = key.String != ""
-	if _, err := tx.ExecContext(ctx, a.parked.insert, a.Group, d.id, d.event.Topic, key, d.event.Partition, d.event.Offset); err != nil {
-		return fmt.Errorf("record parked event in %s: %w", a.ParkedTable, err)
-	}
-	return nil
-}
-
 // unpark ends an event's parking, in the transaction that applies or discards it.
 func (t *attempt) unpark(ctx context.Context, d *delivery) error {
 	if t.holds() { // It parks nothing, and may have no such table.
 		return nil
 	}
-	purpose := "remove parked events from " + t.ParkedTable
-	if e := &d.event; d.release {
-		return t.exec(ctx, purpose, t.parked.release, t.Group, e.Topic, inbox.KeyText(e.Key), e.Partition, e.Offset)
+	if d.release {
+		return t.parked.Release(ctx, t.tx, d.parkedRow())
 	}
-	err := t.insertParked(ctx, t.rows(), d)
+	err := t.parked.Insert(ctx, t.rows(), d.parkedRow())
 	if err == nil {
-		err = t.exec(ctx, purpose, t.parked.remove, t.Group, d.id)
+		err = t.parked.Remove(ctx, t.tx, d.id)
 	}
 	if ids := t.markers(batch{d}); err == nil && d.discard && len(ids) > 0 {
-		err = t.exec(ctx, purpose, t.deleteMarkers(ids))
+		err = t.exec(ctx, "remove parked events from "+t.ParkedTable, t.parked.Unmarking(ids))
 	}
 	// A discarded event gets an inbox row, in case its original is read again. A watermark would discard older events too.
 	if err == nil && d.discard && t.usesInbox(d) {

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/backlog"
 	"github.com/postrider/postrider/internal/base/replaytime"
+	"github.com/postrider/postrider/internal/decode"
 	"github.com/postrider/postrider/internal/kafka"
 	"github.com/postrider/postrider/internal/kafka/copytopic"
 )
@@ -41,7 +42,9 @@ func (o *Options) read(from *kafka.Partition, it *backlog.Delivery) *delivery {
 		d.originTime = replaytime.Earliest(d.originTime, h.Key, h.Value)
 		e.Headers = append(e.Headers, Header{Name: h.Key, Value: h.Value})
 	}
-	describe(&e, o.TypeHeaders)
+	described := e.record()
+	e.Type = described.Type(o.TypeHeaders)
+	e.AggregateType, e.AggregateID = described.Aggregate()
 	e.Attempt = d.past + d.failures + 1
 	undecodable := unwrap(&e, o.ID)
 	d.record = inbox.Record{
@@ -122,15 +125,6 @@ func follows(r *kgo.Record) bool {
 	return slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == HeaderClass && Class(h.Value) == ClassBehind })
 }
 
-func firstHeader(e Event, names ...string) string {
-	for _, name := range names {
-		if v := e.Header(name); len(v) > 0 {
-			return string(v)
-		}
-	}
-	return ""
-}
-
 // decrypted returns the events for a handler. Decrypting only now means that duplicates need no key, and that hooks and
 // copies never see the plaintext.
 func (o *Options) decrypted(b batch) (events []Event, err error) {
@@ -141,7 +135,7 @@ func (o *Options) decrypted(b batch) (events []Event, err error) {
 			continue
 		}
 		// An id from a JSON header keeps its quotes, because inboxes hold it so. Fields are encrypted for the id inside.
-		id, isJSON := headerText([]byte(cmp.Or(d.bareID, e.ID)))
+		id, isJSON := decode.HeaderText([]byte(cmp.Or(d.bareID, e.ID)))
 		if e.Payload, err = o.Decrypt(id, d.event.Payload); err != nil && isJSON {
 			e.Payload, err = o.Decrypt(e.ID, d.event.Payload)
 		}

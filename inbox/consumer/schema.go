@@ -25,7 +25,7 @@ func (a *applier) qualifyTables(ctx context.Context) error {
 			*name = a.Dialect.QuoteIdent(schema[0]) + "." + *name
 		}
 	}
-	if a.parked = newParkedTable(a.Options); a.positions.Table != nil {
+	if a.parked = a.newParkedTable(); a.positions.Table != nil {
 		a.positions.Name = newPositions(a.Options).Name
 	}
 	if a.pool.Opening = a.opening(); a.ownFence {
@@ -37,9 +37,9 @@ func (a *applier) qualifyTables(ctx context.Context) error {
 // schemaOf returns one name, which is empty if PostgreSQL has no such table. With a Fence or Hold, the consumer needs fewer.
 func (a *applier) schemaOf(ctx context.Context, table string) ([]string, error) {
 	if a.Dialect != outbox.Postgres {
-		return a.readOwn(ctx, "SELECT DATABASE()")
+		return a.pool.ReadOwn(ctx, "SELECT DATABASE()")
 	}
 	quoted, _ := a.Dialect.QuoteTable(table)
-	return a.readOwn(ctx, "SELECT (SELECT nspname::text FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid "+
+	return a.pool.ReadOwn(ctx, "SELECT (SELECT nspname::text FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid "+
 		"WHERE pg_class.oid = to_regclass($1))", quoted)
 }

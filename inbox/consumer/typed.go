@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/decode"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -74,8 +73,8 @@ func nameOf(t reflect.Type) (name string, err error) {
 }
 
 func checkType[T any]() error {
-	if s := shapeOf(reflect.TypeFor[T]()); s.fault != "" {
-		return &failure.SetupError{Reason: "a handler cannot read a " + s.name + ": " + s.fault}
+	if fault := decode.Fault[T](); fault != "" {
+		return &failure.SetupError{Reason: fault}
 	}
 	return nil
 }
@@ -85,27 +84,10 @@ func Decode[T any](e Event) (body T, err error) {
 	if err = checkType[T](); err != nil {
 		return body, err
 	}
-	if body, err = decodeEvent[T](e); err != nil {
-		return body, classify(ClassUndecodable, failure.Public(fmt.Errorf("decode %s: %s", e.Type, sanitise(err))))
+	if body, err = decode.Payload[T](e.record(), e.payloadColumns); err != nil {
+		return body, classify(ClassUndecodable, failure.Public(fmt.Errorf("decode %s: %w", e.Type, err)))
 	}
 	return body, nil
-}
-
-// sanitise keeps the payload's own text out of the error.
-func sanitise(err error) string {
-	if errors.Is(err, errBinary) || errors.Is(err, errAmbiguous) {
-		return err.Error()
-	}
-	switch e := err.(type) { //nolint:errorlint // json.Unmarshal returns these unwrapped
-	case *fieldError, *misfit:
-		return e.Error()
-	case *json.SyntaxError:
-		return fmt.Sprintf("not JSON (at byte %d)", e.Offset)
-	case *json.UnmarshalTypeError:
-		kind, _, _ := strings.Cut(e.Value, " ") // "number 1.5" holds the value
-		return fmt.Sprintf("field %q: cannot decode a JSON %s into %s", e.Field, kind, e.Type)
-	}
-	return "cannot decode the payload into the handler's type"
 }
 
 // Unknown says what happens to an event whose type has no handler. A record with no type at all is always a permanent
@@ -146,7 +128,7 @@ func TypesOr(unknown Unknown, registrations ...Registration) Handler {
 		handle, found := byType[e.Type]
 		if !found {
 			// A handler may be registered for the header as it is written, or for "" if there is no such header.
-			handle, found = byType[firstHeader(e, "event_type", "ce_type")]
+			handle, found = byType[e.record().First("event_type", "ce_type")]
 		}
 		switch {
 		case found:

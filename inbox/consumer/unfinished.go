@@ -3,13 +3,11 @@ package consumer
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/postrider/postrider/internal/backlog/failure"
+	"github.com/postrider/postrider/internal/inbox/parked"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -23,33 +21,13 @@ func (a *applier) usesMarkers() bool {
 	return (a.Dialect == outbox.MySQL || a.Dialect == outbox.MariaDB) && !a.holds()
 }
 
-// markers returns the events' ids in the parked table, as SQL literals. Arguments would cost the driver a round trip.
-func (a *applier) markers(b batch) (ids []string) {
+func (a *applier) markers(b batch) (ids []parked.Marker) {
 	for _, d := range b {
 		if a.usesMarkers() && a.remembers(d) {
-			ids = append(ids, fmt.Sprintf("'%x'", sha256.Sum256([]byte(a.Group+"\x00"+d.event.ID))))
+			ids = append(ids, a.parked.MarkerOf(d.event.ID))
 		}
 	}
 	return ids
-}
-
-func (a *applier) markerRows(ids []string) string {
-	return "FROM " + a.parked.name + " WHERE consumer_group = '' AND event_id IN (" + strings.Join(ids, ", ") + ")"
-}
-
-// deleteMarkers returns one statement that locks only these rows. Left to itself, a server scans a small table, and so waits
-// for the markers of other handlers. MariaDB obeys no hint in a DELETE, but can run several in one round trip.
-func (a *applier) deleteMarkers(ids []string) string {
-	if len(ids) == 1 {
-		return "DELETE " + a.markerRows(ids)
-	} else if a.Dialect == outbox.MySQL {
-		return "DELETE /*+ INDEX(m PRIMARY) */ FROM " + a.parked.name + " AS m WHERE consumer_group = '' AND event_id IN (" + strings.Join(ids, ", ") + ")"
-	}
-	var each strings.Builder
-	for i := range ids {
-		each.WriteString("DELETE " + a.markerRows(ids[i:i+1]) + "; ")
-	}
-	return "BEGIN NOT ATOMIC " + each.String() + "END"
 }
 
 // mark precedes the handler of these events.
@@ -59,13 +37,12 @@ func (t *attempt) mark(ctx context.Context, b batch) error {
 		return nil
 	}
 	t.marked = append(t.marked, ids...)
-	return t.exec(ctx, "mark the event in "+t.ParkedTable, "INSERT INTO "+t.parked.name+" (consumer_group, event_id, topic, kafka_partition, kafka_offset) "+
-		"VALUES ('', "+strings.Join(ids, ", '', 0, 0), ('', ")+", '', 0, 0) ON DUPLICATE KEY UPDATE topic = topic")
+	return t.parked.Mark(ctx, t.tx, ids)
 }
 
 // unmark follows the last handler, and reports whether a rollback has removed a marker.
 func (t *attempt) unmark(ctx context.Context) (rolledBack bool, err error) {
-	result, err := t.tx.SQL.ExecContext(ctx, t.deleteMarkers(t.marked))
+	result, err := t.tx.SQL.ExecContext(ctx, t.parked.Unmarking(t.marked))
 	if err != nil {
 		return false, err
 	}
@@ -87,9 +64,9 @@ func (t *attempt) findUnfinished(ctx context.Context) (failed error) {
 		return nil
 	}
 	t.tx.Enter(failure.Own)
-	found, failed := t.readParked(ctx, "SELECT event_id "+t.markerRows(ids))
+	found, failed := t.parked.Marked(ctx, ids)
 	for i, d := range duplicates {
-		if slices.Contains(found, strings.Trim(ids[i], "'")) {
+		if slices.Contains(found, string(ids[i])) {
 			d.partlyApplied = partlyApplied(errUnfinished)
 		}
 		d.committed = failed == nil && d.partlyApplied == nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,8 +20,14 @@ const (
 	maxCopyBytes = 100<<20 - 4096
 )
 
-// Write is a pending write to a retry or dead-letter topic.
-type Write struct {
+// DeadLetterWriter copies failed records to a dead-letter or retry topic, through the member's current client.
+type DeadLetterWriter struct {
+	client    *atomic.Pointer[kgo.Client]
+	oversized chan struct{} // It admits one goroutine at a time.
+}
+
+// Letter is a pending write to such a topic.
+type Letter struct {
 	Record *kgo.Record
 
 	answer  chan error // It is set while the client has the record.
@@ -29,45 +36,45 @@ type Write struct {
 }
 
 // Unsent reports that the record is neither in the topic nor on its way there.
-func (w *Write) Unsent() bool { return !w.sent && w.answer == nil }
+func (l *Letter) Unsent() bool { return !l.sent && l.answer == nil }
 
-// Produce returns nil once the record is written. After an error, call it again: it resumes a write that is still pending.
-func (m *Member) Produce(ctx context.Context, w *Write) error {
-	err := m.write(ctx, w)
-	if w.answer != nil || !errors.Is(err, kerr.MessageTooLarge) {
+// Write returns nil once the record is written. After an error, call it again: it resumes a write that is still pending.
+func (w DeadLetterWriter) Write(ctx context.Context, l *Letter) error {
+	err := w.send(ctx, l)
+	if l.answer != nil || !errors.Is(err, kerr.MessageTooLarge) {
 		return err
 	}
 	// A broker rejects a record batch as a whole, so the record may fit if it goes alone.
 	select {
-	case m.oversized <- struct{}{}:
-		defer func() { <-m.oversized }()
-		return m.write(ctx, w)
+	case w.oversized <- struct{}{}:
+		defer func() { <-w.oversized }()
+		return w.send(ctx, l)
 	case <-time.After(firstWait):
 	case <-ctx.Done():
 	}
 	return err
 }
 
-func (m *Member) write(ctx context.Context, w *Write) error {
-	if w.sent {
+func (w DeadLetterWriter) send(ctx context.Context, l *Letter) error {
+	if l.sent {
 		return nil
 	}
 	timeout := laterWait
-	if w.answer == nil {
-		w.answer, timeout = make(chan error, 1), firstWait
-		answer, record := w.answer, *w.Record
+	if l.answer == nil {
+		l.answer, timeout = make(chan error, 1), firstWait
+		answer, record := l.answer, *l.Record
 		// Produce would block while the client's buffer is full, which lasts as long as the topic accepts nothing.
-		m.client.Load().TryProduce(context.WithoutCancel(ctx), &record, func(_ *kgo.Record, err error) { answer <- err })
+		w.client.Load().TryProduce(context.WithoutCancel(ctx), &record, func(_ *kgo.Record, err error) { answer <- err })
 	}
 	select {
-	case err := <-w.answer:
-		if w.answer, w.sent = nil, err == nil; w.sent {
+	case err := <-l.answer:
+		if l.answer, l.sent = nil, err == nil; l.sent {
 			return nil
 		}
-		w.lastErr = fmt.Errorf("write to %s: %w; check that the topic exists, accepts records of this size and is writable by this user", w.Record.Topic, err)
-		return w.lastErr
+		l.lastErr = fmt.Errorf("write to %s: %w; check that the topic exists, accepts records of this size and is writable by this user", l.Record.Topic, err)
+		return l.lastErr
 	case <-time.After(timeout):
-		return cmp.Or(w.lastErr, fmt.Errorf("write to %s: no response yet", w.Record.Topic))
+		return cmp.Or(l.lastErr, fmt.Errorf("write to %s: no response yet", l.Record.Topic))
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -99,6 +99,8 @@ func problemStalled(at TopicPartition) string { return "partition " + at.String(
 // Member is one member of a consumer group.
 type Member struct {
 	Config
+	DeadLetters DeadLetterWriter
+
 	patterns *patterns // It is nil if Topics holds names.
 	replays  replayWatch
 	ends     logEnds
@@ -131,9 +133,9 @@ type Member struct {
 	rows    atomic.Pointer[Rows]
 	stopped atomic.Bool // The tables were replaced, so nothing more is applied, saved or committed.
 
-	commits, checkpoints, oversized chan struct{} // Each admits one goroutine at a time.
-	assignments, saves              chan struct{} // They call for a checkpoint, and for a commit.
-	fatal                           chan error
+	commits, checkpoints chan struct{} // Each admits one goroutine at a time.
+	assignments, saves   chan struct{} // They call for a checkpoint, and for a commit.
+	fatal                chan error
 
 	mu    sync.Mutex
 	parts map[TopicPartition]*Partition
@@ -141,13 +143,15 @@ type Member struct {
 
 // New returns a member that has not connected yet.
 func New(c Config) *Member {
-	return &Member{
+	m := &Member{
 		Config: c, patterns: patternsOf(c.Topics, c.Kafka), parts: map[TopicPartition]*Partition{}, fatal: make(chan error, 1),
 		topicIDs: &topicIDs{known: map[string][][16]byte{}, owned: map[string][]*Partition{}},
-		commits:  make(chan struct{}, 1), oversized: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
+		commits:  make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
 		checkpoints: make(chan struct{}, 1), assignments: make(chan struct{}, 1), saves: make(chan struct{}, 1),
 		unpacker: newUnpacker(c.MaxBufferedBytes), ends: logEnds{known: map[TopicPartition]logEnd{}},
 	}
+	m.DeadLetters = DeadLetterWriter{client: &m.client, oversized: make(chan struct{}, 1)}
+	return m
 }
 
 // Run consumes until ctx ends or Fail is called, and then leaves the group.

@@ -28,6 +28,8 @@ type planted struct {
 // change is a relaytest.Change.
 type change struct{ File, Old, New string }
 
+const parkedFile = "../../internal/inbox/parked/parked_table.go"
+
 var plantedBugs = []planted{
 	{"commit before the transaction", []change{{"../../internal/backlog/backlog.go", "\tq.add(it)\n", "\tq.add(it)\n\tit.finished = true\n\tq.settle()\n"}}},
 	{"dedupe by nothing", []change{{"attempt.go", "\td.fresh, err = t.Fence.Apply(ctx, tx, d.record, func(", "\tif _, err := t.Fence.Apply(ctx, tx, d.record, doNothing); err == nil {\n\t\treturn t.handle(ctx, one)\n\t}\n\td.fresh, err = t.Fence.Apply(ctx, tx, d.record, func("}}},
@@ -46,10 +48,10 @@ var plantedBugs = []planted{
 	{"a failed batch is not rolled back", []change{{"attempt.go", "\tif err := t.checkForEnd(ctx, t.apply(ctx)); err != nil {\n", "\tif err := t.checkForEnd(ctx, t.apply(ctx)); err != nil {\n\t\tif len(t.deliveries) > 1 {\n\t\t\t_ = t.tx.Commit()\n\t\t}\n"}}},
 	{"a failed event's key goes on in the batch", []change{{"attempt.go", "return step(ctx, b) }); err != nil {", "return step(ctx, b) }); err != nil && !b[0].handlerFailed {"}}},
 	{"parked without a look whether it was applied, then or later", []change{{"dead_letter.go", "err != nil || applied {", "err != nil || applied && false {"},
-		{"parked_keys.go", "i < len(applied) &&", "i < 0 &&"}, {"parked_lookup.go", "err != nil || !applied {", "err != nil || !applied || applied {"}}},
+		{parkedFile, "i < len(applied) &&", "i < 0 &&"}, {parkedFile, "err != nil || !applied {", "err != nil || !applied || applied {"}}},
 	{"parked events are handled when they come again", []change{{"parked_lookup.go", "\tif !a.mayBeParked(d) {", "\tif !a.mayBeParked(d) || !d.wasParked {"}}},
 	{"what is parked is forgotten at a restart", []change{{"../../internal/backlog/parked_keys.go", "range keys {", "range keys[:0] {"}}},
-	{"done before the letter is written", []change{{"dead_letter.go", "&c.Write); err != nil {", "&c.Write); err != nil && false {"}}},
+	{"done before the letter is written", []change{{"dead_letter.go", "&c.Letter); err != nil {", "&c.Letter); err != nil && false {"}}},
 	{"parked before its letter, and not again", []change{{"dead_letter.go", "!a.remembers(d) && !a.park(d)", "!a.park(d)"}}},
 	{"a key's later events do not wait for its retry", []change{{"../../internal/backlog/backlog.go", "\tq.schedule(k)\n", "\tif len(k.deliveries) > 1 && !k.deliveries[0].Due.IsZero() {\n\t\tk.deliveries[0], k.deliveries[1] = k.deliveries[1], k.deliveries[0]\n\t}\n\tq.schedule(k)\n"}}},
 	{"an old release skips a new type", []change{{"typed.go", "case unknown == SkipUnknown:", "case unknown != RefuseUnknown:"}}},

@@ -1,28 +1,14 @@
-package consumer
+package decode
 
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/internal/base/jsonpath"
 )
-
-// misfit says why a handler would not get what was written. It quotes no value.
-type misfit struct {
-	path   []string
-	reason string
-}
-
-func (m *misfit) Error() string {
-	if len(m.path) == 0 {
-		return m.reason
-	}
-	return fmt.Sprintf("field %q: %s", strings.Join(m.path, "."), m.reason)
-}
 
 const (
 	stillEncrypted = "it is encrypted; set Options.Decrypt"
@@ -121,16 +107,21 @@ func losesDigits(number []byte) bool {
 	return strconv.FormatFloat(f, 'f', 0, 64) != string(number) && strconv.FormatFloat(f, 'f', -1, 64) != string(number)
 }
 
-var encryptedField = regexp.MustCompile(`\{\s*"\$encrypted"\s*:\s*"[^"\\]*"\s*\}`)
-
 // spoil puts in the place of each other encrypted field what fits no string, number, struct or map.
-func (in inspection) spoil(value []byte) []byte {
-	return encryptedField.ReplaceAllFunc(value, func(field []byte) []byte {
-		if in.taken[string(field)] {
-			return field
+func (in inspection) spoil(text []byte) (spoiled []byte) {
+	for len(text) > 0 {
+		rest, isField := text[1:], text[0] == '{' && in.isEncrypted(text)
+		if isField || text[0] == '"' {
+			rest = skipValue(text)
 		}
-		return []byte("[[]]")
-	})
+		if part := text[:len(text)-len(rest)]; isField && !in.taken[string(part)] {
+			spoiled = append(spoiled, "[[]]"...)
+		} else {
+			spoiled = append(spoiled, part...)
+		}
+		text = rest
+	}
+	return spoiled
 }
 
 func (s *shape) findMisspelled(filled []int, unread [][]byte) *misfit {

@@ -1,4 +1,4 @@
-package consumer
+package decode
 
 import (
 	"bytes"
@@ -20,11 +20,27 @@ var (
 		"set Options.PayloadColumns to true if the relay has record.value.fields, and otherwise to false"}
 )
 
-// decodeEvent fails where encoding/json would leave fields empty without a word.
-func decodeEvent[T any](e Event) (body T, err error) {
-	t, value := reflect.TypeFor[T](), e.Payload
-	s, hasDataRef := shapeOf(t), e.Header("ce_dataref") != nil
-	if s.isStruct && !s.isCustom && isStructured(e) && !slices.ContainsFunc([]string{"specversion", "data", "data_base64"}, s.reads) {
+// Fault returns why a type cannot read what it writes, or "".
+func Fault[T any]() string {
+	if s := shapeOf(reflect.TypeFor[T]()); s.fault != "" {
+		return "a handler cannot read a " + s.name + ": " + s.fault
+	}
+	return ""
+}
+
+// Payload fails where encoding/json would leave fields empty without a word. columns is consumer.Options.PayloadColumns.
+func Payload[T any](r Record, columns *bool) (T, error) {
+	body, err := checkedPayload[T](r, columns)
+	if err != nil {
+		return body, errors.New(sanitise(err))
+	}
+	return body, nil
+}
+
+func checkedPayload[T any](r Record, columns *bool) (body T, err error) {
+	t, value := reflect.TypeFor[T](), r.Value
+	s, hasDataRef := shapeOf(t), r.Header("ce_dataref") != nil
+	if s.isStruct && !s.isCustom && r.IsStructured() && !slices.ContainsFunc([]string{"specversion", "data", "data_base64"}, s.reads) {
 		event, err := cloudevents.Parse(wrapper.Plain(value))
 		if err != nil {
 			return body, &misfit{reason: err.Error()}
@@ -33,7 +49,7 @@ func decodeEvent[T any](e Event) (body T, err error) {
 	}
 	frame, _ := wrapper.CutFrame(value)
 	if value != nil {
-		body, value, err = decodePayload[T](value, e.payloadColumns)
+		body, value, err = decodePayload[T](value, columns)
 	}
 	if value = bytes.TrimSpace(value); err != nil && (errors.Is(err, errColumns) || !json.Valid(value)) {
 		return body, err
@@ -83,63 +99,4 @@ func decodePayload[T any](value []byte, columns *bool) (body T, chosen []byte, e
 	l := bestLayer(reflect.TypeFor[T](), plain, columns, wrapper.MaxLayers)
 	body, _ = l.body.Interface().(T) // This fails only for a nil interface, which is the zero T.
 	return body, l.text, l.err
-}
-
-// bestLayer decodes the value and what it wraps, and returns the one that the type describes.
-func bestLayer(t reflect.Type, value []byte, columns *bool, depth int) layer {
-	outer := decodeLayer(t, value)
-	kind, members := wrapper.Open(value)
-	if kind == wrapper.None || depth == 0 {
-		return outer
-	}
-	payload := []byte(members["payload"])
-	if kind != wrapper.Envelope {
-		payload = wrapper.Plain(payload)
-	}
-	if kind == wrapper.Fields && (columns == nil || !*columns) {
-		s, isScalar := shapeOf(t), !bytes.ContainsAny(payload[:1], "{[n")
-		if columns == nil && t.Kind() != reflect.Map && !s.reads("payload") && (!s.isStruct || len(outer.fields) > 0 && !isScalar) {
-			outer.err = errColumns
-		}
-		return outer
-	} else if kind != wrapper.Schema {
-		columns = new(bool) // The relay adds them once, and around its envelope.
-	}
-	inner := bestLayer(t, payload, columns, depth-1)
-	switch {
-	case errors.Is(inner.err, errColumns) && !outer.readsPayload():
-		return inner
-	case len(outer.fields) == 0: // There are no names to go by.
-		return pick(outer.err != nil || inner.err == nil, inner, outer)
-	case len(outer.filled) == 0: // The error of a type's own UnmarshalJSON is never traded for an empty result.
-		return pick(outer.err == nil || len(inner.filled) > 0, inner, outer)
-	case outer.readsPayload():
-		return pick(ownsPayloadField(outer, inner), inner, outer)
-	case kind != wrapper.Fields:
-		// The type shares names such as eventId with the wrapper. It keeps the wrapper if it reads nothing else.
-		hasOtherFields := len(outer.filled) < len(outer.fields)
-		return pick(inner.covers(outer) || hasOtherFields && (len(inner.filled) > 0 || inner.err != nil), inner, outer)
-	case inner.covers(outer) || len(inner.filled) == 0:
-		return pick(len(inner.filled) > 0, inner, outer)
-	}
-	outer.err = errAmbiguous
-	return outer
-}
-
-// ownsPayloadField reports whether a type that can read a wrapper's payload member describes the payload nevertheless.
-func ownsPayloadField(outer, inner layer) bool {
-	switch {
-	case !outer.covers(inner):
-		return inner.covers(outer) || len(inner.filled) >= len(outer.filled)
-	case inner.covers(outer):
-		return outer.err != nil || inner.err == nil && countValues(inner.body, maxFieldDepth) > countValues(outer.body, maxFieldDepth)
-	}
-	return false
-}
-
-func pick(first bool, a, b layer) layer {
-	if first {
-		return a
-	}
-	return b
 }

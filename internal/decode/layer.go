@@ -1,4 +1,4 @@
-package consumer
+package decode
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/base/jsonpath"
+	"github.com/postrider/postrider/internal/decode/wrapper"
 )
 
 // maxFieldDepth bounds walks through a handler's type, which may be recursive.
@@ -114,4 +115,63 @@ func countValues(v reflect.Value, depth int) (n int) {
 		n += countValues(v.Field(i), depth-1)
 	}
 	return n
+}
+
+// bestLayer decodes the value and what it wraps, and returns the one that the type describes.
+func bestLayer(t reflect.Type, value []byte, columns *bool, depth int) layer {
+	outer := decodeLayer(t, value)
+	kind, members := wrapper.Open(value)
+	if kind == wrapper.None || depth == 0 {
+		return outer
+	}
+	payload := []byte(members["payload"])
+	if kind != wrapper.Envelope {
+		payload = wrapper.Plain(payload)
+	}
+	if kind == wrapper.Fields && (columns == nil || !*columns) {
+		s, isScalar := shapeOf(t), !bytes.ContainsAny(payload[:1], "{[n")
+		if columns == nil && t.Kind() != reflect.Map && !s.reads("payload") && (!s.isStruct || len(outer.fields) > 0 && !isScalar) {
+			outer.err = errColumns
+		}
+		return outer
+	} else if kind != wrapper.Schema {
+		columns = new(bool) // The relay adds them once, and around its envelope.
+	}
+	inner := bestLayer(t, payload, columns, depth-1)
+	switch {
+	case errors.Is(inner.err, errColumns) && !outer.readsPayload():
+		return inner
+	case len(outer.fields) == 0: // There are no names to go by.
+		return pick(outer.err != nil || inner.err == nil, inner, outer)
+	case len(outer.filled) == 0: // The error of a type's own UnmarshalJSON is never traded for an empty result.
+		return pick(outer.err == nil || len(inner.filled) > 0, inner, outer)
+	case outer.readsPayload():
+		return pick(ownsPayloadField(outer, inner), inner, outer)
+	case kind != wrapper.Fields:
+		// The type shares names such as eventId with the wrapper. It keeps the wrapper if it reads nothing else.
+		hasOtherFields := len(outer.filled) < len(outer.fields)
+		return pick(inner.covers(outer) || hasOtherFields && (len(inner.filled) > 0 || inner.err != nil), inner, outer)
+	case inner.covers(outer) || len(inner.filled) == 0:
+		return pick(len(inner.filled) > 0, inner, outer)
+	}
+	outer.err = errAmbiguous
+	return outer
+}
+
+// ownsPayloadField reports whether a type that can read a wrapper's payload member describes the payload nevertheless.
+func ownsPayloadField(outer, inner layer) bool {
+	switch {
+	case !outer.covers(inner):
+		return inner.covers(outer) || len(inner.filled) >= len(outer.filled)
+	case inner.covers(outer):
+		return outer.err != nil || inner.err == nil && countValues(inner.body, maxFieldDepth) > countValues(outer.body, maxFieldDepth)
+	}
+	return false
+}
+
+func pick(first bool, a, b layer) layer {
+	if first {
+		return a
+	}
+	return b
 }

@@ -1,4 +1,4 @@
-package consumer
+package decode
 
 import (
 	"encoding/json"
@@ -10,6 +10,19 @@ import (
 	"strings"
 	"time"
 )
+
+// misfit says why a handler would not get what was written. It quotes no value.
+type misfit struct {
+	path   []string
+	reason string
+}
+
+func (m *misfit) Error() string {
+	if len(m.path) == 0 {
+		return m.reason
+	}
+	return fmt.Sprintf("field %q: %s", strings.Join(m.path, "."), m.reason)
+}
 
 // fieldError says where a type's own UnmarshalJSON or UnmarshalText has failed. encoding/json does not, and the method's error
 // may quote the value.
@@ -90,4 +103,21 @@ func partsOf(t reflect.Type, value []byte) (parts []valuePart) {
 		}
 	}
 	return parts
+}
+
+// sanitise keeps the payload's own text out of the error.
+func sanitise(err error) string {
+	if errors.Is(err, errBinary) || errors.Is(err, errAmbiguous) {
+		return err.Error()
+	}
+	switch e := err.(type) { //nolint:errorlint // json.Unmarshal returns these unwrapped
+	case *fieldError, *misfit:
+		return e.Error()
+	case *json.SyntaxError:
+		return fmt.Sprintf("not JSON (at byte %d)", e.Offset)
+	case *json.UnmarshalTypeError:
+		kind, _, _ := strings.Cut(e.Value, " ") // "number 1.5" holds the value
+		return fmt.Sprintf("field %q: cannot decode a JSON %s into %s", e.Field, kind, e.Type)
+	}
+	return "cannot decode the payload into the handler's type"
 }
