@@ -18,7 +18,7 @@ ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1" && ! end_to
 library() { [[ ! ${1#"$ROOT"} =~ ^/(relay|examples)(/|$) ]]; } # Its tests need no server.
 runs_binary() { [[ ${1#"$ROOT"} =~ ^/relay/internal/tests/(crash|e2e)$ ]]; }
 light() { real_time "$1" && ! library "$1" && ! runs_binary "$1" && ! short_timeouts "$1"; }
-quick_to_build() { real_time "$1" && [[ ! ${1#"$ROOT"} =~ ^/(examples|relay/(app|bench|cmd|internal/(console|ops|run|source/store)))(/|$) ]]; }
+quick_to_build() { real_time "$1" && [[ ! ${1#"$ROOT"} =~ ^/(examples|relay/(app|bench|cmd|internal/(console|ops|run|store)))(/|$) ]]; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(engine|source/(sqlite|table))$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 measures_memory() { tests_mention "$1" '^func Test\w+FitsIn[0-9]+MiB'; }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // lanesBeside puts two relays beside one on the same backlog, then ends one of two in each way and takes the time

@@ -11,14 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/internal/base/shellquote"
+	"github.com/postrider/postrider/relay/internal/adopt/infer"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/config/infer"
 	"github.com/postrider/postrider/relay/internal/config/starter"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func configCommand(c *cli) *cobra.Command {
@@ -133,14 +133,14 @@ func configValidate(c *cli) *cobra.Command {
 func (c *cli) fileProblems(loaded *config.Loaded) config.Problems {
 	outboxes, told := roster.Settings(loaded), map[string]bool{}
 	for _, l := range outboxes {
-		for _, notice := range append(kafkaNotices(l), encoder.CatalogNotices(&l.Config)...) {
+		for _, notice := range append(kafkaNotices(l), format.CatalogNotices(&l.Config)...) {
 			if !told[notice] {
 				told[notice] = true
 				c.talk("postrider: %s", notice)
 			}
 		}
 	}
-	return slices.Concat(encoder.FileProblems(outboxes), access.Problems(loaded), roster.CollidingIDs(loaded), roster.UnchosenListeners(outboxes))
+	return slices.Concat(format.FileProblems(outboxes), access.Problems(loaded), roster.CollidingIDs(loaded), roster.UnchosenListeners(outboxes))
 }
 
 func (c *cli) printFindings(problems config.Problems) error {

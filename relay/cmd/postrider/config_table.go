@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/internal/base/shellquote"
+	"github.com/postrider/postrider/relay/internal/adopt/infer"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/config/infer"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // answerFlags adds the flags that answer those questions of --from-table that no configuration key does.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/config/infer"
+	"github.com/postrider/postrider/relay/internal/adopt/infer"
 )
 
 func TestInferenceListsUnusedColumns(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/internal/config/debezium"
+	"github.com/postrider/postrider/relay/internal/adopt/debezium"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/spelling"

@@ -12,7 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // diagnosesAtOnce is low because each opens connections of its own.

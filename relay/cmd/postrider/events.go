@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 	"github.com/postrider/postrider/relay/internal/text/duration"

@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/erase"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func eventsEraseCommand(c *cli) *cobra.Command {

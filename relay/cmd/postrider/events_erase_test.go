@@ -17,7 +17,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/ops/erase"
 	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/pgerror"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 

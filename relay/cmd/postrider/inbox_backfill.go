@@ -18,7 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 type inboxBackfill struct {

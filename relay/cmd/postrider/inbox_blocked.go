@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // blockedFlags say which keys of which group are meant.

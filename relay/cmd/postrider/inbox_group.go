@@ -15,8 +15,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // groupFlags belong to the commands that move a group's positions.

@@ -9,7 +9,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 

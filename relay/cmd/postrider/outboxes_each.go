@@ -16,7 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/share"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // spanning gives a command --all-outboxes.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/db/partition"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func partitionsCommand(c *cli) *cobra.Command {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 

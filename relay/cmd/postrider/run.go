@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/db"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 

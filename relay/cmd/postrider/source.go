@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func sourceCommand(c *cli) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // statusesAtOnce is high because most of the time goes into waiting for Kafka, or watching for a stall.

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/ops/adopt"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/ops/repartition"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func topicsCommand(c *cli) *cobra.Command {
@@ -37,7 +37,7 @@ func (c *cli) adoptPartitions(ctx context.Context, topic string, yes, dryRun boo
 	if err != nil {
 		return err
 	}
-	plan, err := adopt.Survey(ctx, cfg, topic)
+	plan, err := repartition.Survey(ctx, cfg, topic)
 	if err == nil && plan.Moves() && !dryRun {
 		plan, err = c.adoptAlone(ctx, cfg, topic, yes)
 	}
@@ -51,19 +51,19 @@ func (c *cli) adoptPartitions(ctx context.Context, topic string, yes, dryRun boo
 		c.talk("a group that reads the topic's older records again, as a new, rewound or restored one does, may get a moved key's events out of order")
 	}
 	return c.print(struct {
-		*adopt.Plan
+		*repartition.Plan
 		DryRun bool `json:"dry_run"`
 	}{plan, dryRun}, func(t *table) { printAdoption(t, plan, cfg.Outbox.Name, dryRun) })
 }
 
 // adoptAlone surveys the groups again once no relay can publish.
-func (c *cli) adoptAlone(ctx context.Context, cfg *store.Target, topic string, yes bool) (*adopt.Plan, error) {
+func (c *cli) adoptAlone(ctx context.Context, cfg *store.Target, topic string, yes bool) (*repartition.Plan, error) {
 	outbox, err := store.ExcludeRelays(ctx, store.WithLanes(ctx, cfg), "topics adopt")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = outbox.Close() }()
-	plan, err := adopt.Survey(ctx, cfg, topic)
+	plan, err := repartition.Survey(ctx, cfg, topic)
 	if err != nil || !plan.Moves() {
 		return plan, err
 	}
@@ -79,7 +79,7 @@ func (c *cli) adoptAlone(ctx context.Context, cfg *store.Target, topic string, y
 	return plan, err
 }
 
-func printAdoption(t *table, plan *adopt.Plan, outbox string, dryRun bool) {
+func printAdoption(t *table, plan *repartition.Plan, outbox string, dryRun bool) {
 	for _, g := range plan.Groups {
 		if g.Unread == 0 {
 			t.row("group " + g.Name + " has read to the end")

@@ -13,8 +13,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 

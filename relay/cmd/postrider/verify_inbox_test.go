@@ -19,7 +19,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // audit is a desk whose events e-0, e-1 and so on are published under one key, and whose database is also the inbox of the

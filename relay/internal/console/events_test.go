@@ -12,8 +12,8 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	tables "github.com/postrider/postrider/relay/internal/source/table"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // urlIn returns the URL that the first group of pattern captures in a page.

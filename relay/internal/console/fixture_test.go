@@ -22,8 +22,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/source/sqlite"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/schema"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 

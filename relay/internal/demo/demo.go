@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/demo/broker"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/schema"
 )
 

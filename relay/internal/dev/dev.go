@@ -15,8 +15,8 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/dev/broker"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/format"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -159,7 +159,7 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	if err := s.checkForgottenRules(); err != nil {
 		return err
 	}
-	if problems := encoder.FileProblems([]*config.Loaded{s.loaded}); len(problems) > 0 {
+	if problems := format.FileProblems([]*config.Loaded{s.loaded}); len(problems) > 0 {
 		return problems
 	}
 	if err := s.takeDatabase(ctx); err != nil {

@@ -27,7 +27,7 @@ const (
 	lastSentFile = "last-sent" // Only 0.6.0 writes it.
 	brokerDir    = "kafka"
 
-	format = 1
+	formatVersion = 1
 )
 
 type identity struct {
@@ -79,7 +79,7 @@ func isEmpty(e fs.DirEntry) bool {
 func (d *directory) initialize() error {
 	stored, err := os.ReadFile(d.file(identityFile))
 	if _, noBroker := os.Stat(d.file(brokerDir)); errors.Is(err, fs.ErrNotExist) && noBroker != nil {
-		stored, _ = json.Marshal(identity{format, "dev-" + strings.ToLower(rand.Text()[:8])}) // This type cannot fail.
+		stored, _ = json.Marshal(identity{formatVersion, "dev-" + strings.ToLower(rand.Text()[:8])}) // This type cannot fail.
 		if err = d.write(identityFile, string(stored)+"\n"); err != nil {
 			return err
 		}
@@ -89,8 +89,8 @@ func (d *directory) initialize() error {
 		return d.damaged(err)
 	case json.Unmarshal(stored, &d.identity) != nil, d.Format < 1, d.Name == "":
 		return d.refusal(event.SetupConflict, "is damaged or is not that of postrider dev: "+identityFile+" is invalid", "pass a new directory with --dir")
-	case d.Format > format:
-		return d.refusal(event.SetupConflict, fmt.Sprintf("has format %d, but this version reads format %d", d.Format, format), "upgrade Postrider, or pass a new directory with --dir")
+	case d.Format > formatVersion:
+		return d.refusal(event.SetupConflict, fmt.Sprintf("has format %d, but this version reads format %d", d.Format, formatVersion), "upgrade Postrider, or pass a new directory with --dir")
 	}
 	if err := os.Chmod(d.path, 0o700); err != nil {
 		return d.unusable(err)

@@ -17,7 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // This file has the guard's queries.

@@ -10,8 +10,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // history is what a directory knows of the databases that it has used. Its JSON form is permanent.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // TopicWarning says so if Kafka is configured, answers soon, and has no such topic that the relay would not create.

@@ -12,13 +12,13 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/record"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
@@ -61,7 +61,7 @@ const anyOutbox = "NAME"
 
 func newOrigin(ctx context.Context, cfg *config.Config, kafka *cluster.Access, name string) *origin {
 	return &origin{name: name, router: cfg.Router(), encoder: cfg.Encoder(), compacts: sync.OnceValue(func() bool {
-		resolved, err := encoder.ResolveJSON(ctx, cfg, cfg.Encoder())
+		resolved, err := format.ResolveJSON(ctx, cfg, cfg.Encoder())
 		return err != nil || resolved.CompactJSON
 	}), partitioner: cmp.Or(partitioner.Name(cfg.Record.Partitioner), partitioner.Murmur2), remembered: againstFacts(ctx, &store.Target{Config: *cfg, Cluster: kafka})}
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Event is the JSON form of an outbox row, without payload and headers.

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/config/infer"
+	"github.com/postrider/postrider/relay/internal/adopt/infer"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (

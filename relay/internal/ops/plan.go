@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const planSample = 10

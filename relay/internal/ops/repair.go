@@ -10,8 +10,8 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // DefaultLimit is the most events that a repair changes unless its filter sets a limit.

@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // statusBound is where status stops counting rows.

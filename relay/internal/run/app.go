@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
+	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
@@ -21,9 +22,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/record"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/share"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
 )
@@ -165,6 +165,6 @@ func (a *app) prepare() error {
 	if a.kafka = a.cfg.Cluster.Linked(nil); a.cfg.Shared != nil {
 		a.kafka = a.kafka.ShortIdle()
 	}
-	a.encoder, err = encoder.Load(a.o.Config)
+	a.encoder, err = format.Load(a.o.Config)
 	return err
 }

@@ -7,17 +7,17 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/observe/hooks"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/ops/tablewatch"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
-	"github.com/postrider/postrider/relay/internal/source/store"
-	"github.com/postrider/postrider/relay/internal/source/store/logonly"
+	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/logonly"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -131,7 +131,7 @@ func (a *app) assembleShared(ctx context.Context, table *openTable, changeLog *s
 	if a.failures.NoErrors = !queue.SQL().StoresErrors(); a.failures.NoErrors {
 		o.Logger = advice.Invocation{NoErrors: true}.Logger(o.Logger)
 	}
-	if o.Encode, err = encoder.Resolve(ctx, a.o.Config, a.cfg.Cluster, a.encoder, a.log); err != nil {
+	if o.Encode, err = format.Resolve(ctx, a.o.Config, a.cfg.Cluster, a.encoder, a.log); err != nil {
 		return nil, err
 	}
 	site, err := store.NewSite(ctx, a.withLanes, queue, store.Searcher(a.cfg, queue, verify.Locator(a.cfg), searchLimit, a.log))

@@ -22,7 +22,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/observe/hooks"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 

@@ -15,10 +15,10 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -67,7 +67,7 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 			return nil, problems
 		}
 	}
-	if problems := append(encoder.FileProblems(outboxes), consoleProblems(loaded)...); len(problems) > 0 {
+	if problems := append(format.FileProblems(outboxes), consoleProblems(loaded)...); len(problems) > 0 {
 		return nil, problems
 	}
 	if o.Logger == nil {

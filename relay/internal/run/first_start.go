@@ -7,7 +7,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/placement"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // checkFirstStart refuses what would go wrong from the first event on. An outbox that already runs keeps running.

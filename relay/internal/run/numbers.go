@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/observe/hooks"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // counterInterval is how often an idle relay reads the counter of a table whose row numbers are the event ids.

@@ -7,8 +7,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
-	"github.com/postrider/postrider/relay/internal/source/store"
-	"github.com/postrider/postrider/relay/internal/source/store/logonly"
+	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/logonly"
 )
 
 // openTable is the database's side of a relay.

@@ -13,7 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/observe/tracing"
 	"github.com/postrider/postrider/relay/internal/ops/startup"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 

@@ -22,7 +22,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/share"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/observe/endpoints"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/share"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
+	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/text/httpaddr"
 )
 
@@ -77,7 +77,7 @@ func Problems(l *config.Loaded) config.Problems {
 		return nil
 	}
 	_, err := openTokenFiles(l.HTTP.Auth)
-	return encoder.Problems(l, err)
+	return format.Problems(l, err)
 }
 
 // Prefix is http.path_prefix in canonical form.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // archives gives each file to the outbox that wrote it. Another outbox's field rules could leak its payloads.

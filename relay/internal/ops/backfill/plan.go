@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/extsort"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Job is a group, and the history that it may get.

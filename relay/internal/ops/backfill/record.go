@@ -17,12 +17,12 @@ import (
 	"github.com/postrider/postrider/internal/kafka/copytopic"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
+	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 	"github.com/postrider/postrider/relay/internal/record"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // builder makes the records that a relay with today's configuration would.
@@ -38,9 +38,9 @@ func newBuilder(ctx context.Context, cfg *store.Target, dryRun bool) (b *builder
 	unvalidated := cfg.Config
 	unvalidated.Catalog.Dir = "" // A schema may have changed since a row was sent.
 	if dryRun {
-		b.encoder, _, err = encoder.New(ctx, &unvalidated, cfg.Cluster, nil)
-	} else if b.encoder, err = encoder.Load(&unvalidated); err == nil {
-		b.encoder, err = encoder.Resolve(ctx, &unvalidated, cfg.Cluster, b.encoder, slog.New(slog.DiscardHandler))
+		b.encoder, _, err = format.New(ctx, &unvalidated, cfg.Cluster, nil)
+	} else if b.encoder, err = format.Load(&unvalidated); err == nil {
+		b.encoder, err = format.Resolve(ctx, &unvalidated, cfg.Cluster, b.encoder, slog.New(slog.DiscardHandler))
 	}
 	return b, err
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 

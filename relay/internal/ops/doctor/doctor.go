@@ -11,11 +11,11 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
+	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/source/db"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -81,9 +81,9 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 		d.Skip("cannot connect to the database", "database.*", "table.*", "log.*", "events.*", "duplicates.*", "order.*", "outbox.*", "inbox.*")
 	}
 	if !o.InboxOnly {
-		_, err := encoder.Protection(&o.Config.Config)
+		_, err := format.Protection(&o.Config.Config)
 		d.Record("protect.keys", err)
-		_, err = encoder.Catalog(&o.Config.Config)
+		_, err = format.Catalog(&o.Config.Config)
 		d.Record("catalog.schemas", err)
 		d.runningRelay(ctx)
 		if connected {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/facts"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // facts compares the configuration and the topics with what the outbox remembers.

@@ -21,7 +21,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 

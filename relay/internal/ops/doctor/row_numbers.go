@@ -6,7 +6,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/kafka/binding"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func (d *doctor) rowNumbers(ctx context.Context, site *lineage.Site, guard *binding.Guard) {

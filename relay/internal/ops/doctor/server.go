@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (

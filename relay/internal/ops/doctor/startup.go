@@ -14,8 +14,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
-	"github.com/postrider/postrider/relay/internal/source/store"
-	"github.com/postrider/postrider/relay/internal/source/store/dropped"
+	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/dropped"
 )
 
 // openStore opens the table with the relay's options, so that the same checks run.

@@ -15,8 +15,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/placement"
 	"github.com/postrider/postrider/relay/internal/record"
-	"github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // takeover returns no error, because a check that cannot run must not change the exit code.

@@ -22,7 +22,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func TestARenamedTopicIsCheckedUnderItsNewName(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const countBound = 10_000

@@ -18,7 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 	"github.com/postrider/postrider/relay/internal/record"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // defaultTopicLimit is Kafka's default max.message.bytes.
@@ -61,7 +61,7 @@ func Run(ctx context.Context, cfg *store.Target, o Options) (_ *Report, err erro
 	for _, rule := range cfg.Protect.Rules {
 		p.rules = append(p.rules, newRuleUse(rule))
 	}
-	if p.encoder, _, err = encoder.New(ctx, &cfg.Config, cfg.Cluster, func(problem, remedy string) { p.note(problem + "; " + remedy) }); err != nil {
+	if p.encoder, _, err = format.New(ctx, &cfg.Config, cfg.Cluster, func(problem, remedy string) { p.note(problem + "; " + remedy) }); err != nil {
 		return nil, err
 	}
 	if err := p.read(ctx); err != nil {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Types counts a sample of the outbox's events.

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/db/unique"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // checkProtection refuses an outbox whose table a discovering entry also claims, with protection that the outbox lacks.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // AbandonedSlots returns the replication slots that dropped tenants and tables have left in the databases of the

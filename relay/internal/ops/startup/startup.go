@@ -18,8 +18,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/source/store"
-	"github.com/postrider/postrider/relay/internal/source/store/logonly"
+	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/logonly"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 

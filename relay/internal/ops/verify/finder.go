@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Finder looks for events in the topics that the configuration routes them to.

@@ -19,7 +19,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/extsort"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // lookupEvents is how many events are looked up in the inbox at once.

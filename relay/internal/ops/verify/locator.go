@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Locator is Finder for a table that may have reused its event ids: a record must also have its event's contents.

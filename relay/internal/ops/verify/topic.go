@@ -14,13 +14,13 @@ import (
 
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/record"
-	"github.com/postrider/postrider/relay/internal/record/encoder"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Rows carry the database's time and records the relay's.
@@ -36,7 +36,7 @@ type Checker struct {
 	cfg       *store.Target
 	router    record.Router
 	encoder   record.Encoder
-	converter *encoder.Converter      // nil unless the record settings need one
+	converter *format.Converter       // nil unless the record settings need one
 	keys      *protect.EncryptionKeys // nil if none are configured
 	client    *kgo.Client
 	admin     *kadm.Client
@@ -50,11 +50,11 @@ type Checker struct {
 func With(ctx context.Context, cfg *store.Target, use func(*Checker) error) error {
 	unvalidated := cfg.Config
 	unvalidated.Catalog.Dir = "" // a schema may have changed since a row was sent
-	enc, converter, err := encoder.New(ctx, &unvalidated, cfg.Cluster, nil)
+	enc, converter, err := format.New(ctx, &unvalidated, cfg.Cluster, nil)
 	if err != nil {
 		return err
 	}
-	protection, err := encoder.Protection(&cfg.Config)
+	protection, err := format.Protection(&cfg.Config)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Watcher looks at the consumers of one outbox, and remembers what one look cannot show. It is safe for concurrent use.

@@ -24,7 +24,7 @@ type Connect func(context.Context, event.StoreOptions) (Driver, error)
 //     commits after one with a higher id. Package scan is such a Scanner for any database/sql driver.
 //
 // relaytest.RunStore checks the result. Reading the change log and dropping partitions are optional: see packages cdc
-// and db/partition. So are the tools that read a catalog by themselves: config/infer, dev and the discovery of tenants.
+// and db/partition. So are the tools that read a catalog by themselves: adopt/infer, dev and the discovery of tenants.
 type Driver interface {
 	db.Backend
 	// SQL returns the statement runners, with Engine, User, Param and SQLState. It knows no columns.

@@ -21,7 +21,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
-	"github.com/postrider/postrider/relay/internal/source/store"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )

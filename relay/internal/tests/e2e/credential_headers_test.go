@@ -46,7 +46,7 @@ func TestCredentialHeaders_EveryConfigInitDeniesThem(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onSQLite)
 	r.ownTable()
-	connector, err := filepath.Abs("../../config/debezium/testdata/orders.json")
+	connector, err := filepath.Abs("../../adopt/debezium/testdata/orders.json")
 	require.NoError(t, err)
 	for _, form := range []string{"--preset=cap", "--from-table=outbox_events", "--from-debezium=" + connector} {
 		text := strings.ReplaceAll(r.ok("config", "init", form), "${env:", "${")

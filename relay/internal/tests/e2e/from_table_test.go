@@ -13,7 +13,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/config/infer"
+	"github.com/postrider/postrider/relay/internal/adopt/infer"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 

@@ -24,7 +24,7 @@ const (
 
 // folders are those of the relay module, from the bottom of ARCHITECTURE.md's table to its top. A package may import those of
 // its own folder and of earlier ones. A name covers its subfolders, unless they are listed themselves.
-var folders = strings.Fields(`text task share event record engine source kafka config record/encoder observe retention source/store
+var folders = strings.Fields(`text task share event record engine source kafka config adopt format observe retention store
 	ops console run dev demo app cmd`)
 
 // kafkaLayers orders the packages under kafka in the same way. The others there are helpers, and come first.
@@ -56,7 +56,7 @@ func mayBeImported(from, imp string) bool {
 	switch {
 	case imp == "engine": // There is one way to build a relay.
 		return from == "run"
-	case slices.Contains(backends, imp) && place > placeIn(folders, "source/store"):
+	case slices.Contains(backends, imp) && place > placeIn(folders, "store"):
 		return from == "demo"
 	case strings.HasPrefix(from, "kafka/") && strings.HasPrefix(imp, "kafka/"):
 		return placeIn(kafkaLayers, imp) <= placeIn(kafkaLayers, from)

@@ -17,8 +17,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/lanes"
 	observers "github.com/postrider/postrider/relay/internal/observe/hooks"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
-	stores "github.com/postrider/postrider/relay/internal/source/store"
 	"github.com/postrider/postrider/relay/internal/source/table"
+	stores "github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/enginetest"
 )
