@@ -23,7 +23,7 @@ const (
 )
 
 // folders are those of the relay module, from the bottom of ARCHITECTURE.md's table to its top. A package may import those of
-// its own folder and of earlier ones. A name covers its subfolders, unless they are listed themselves.
+// its own folder and of earlier ones. Only top folders have a place, so any loop among them breaks this order.
 var folders = strings.Fields(`text task share event record engine source kafka config adopt format observe retention store
 	ops console run dev demo app cmd`)
 
@@ -47,21 +47,26 @@ func placeIn(list []string, name string) int {
 	return -1
 }
 
+func folderOf(name string) int {
+	top, _, _ := strings.Cut(name, "/")
+	return slices.Index(folders, top)
+}
+
 func mayBeImported(from, imp string) bool {
 	if !strings.HasPrefix(imp, daemon) {
 		return true
 	}
 	from, imp = shortName(from), shortName(imp)
-	place := placeIn(folders, from)
+	place := folderOf(from)
 	switch {
 	case imp == "engine": // There is one way to build a relay.
 		return from == "run"
-	case slices.Contains(backends, imp) && place > placeIn(folders, "store"):
+	case slices.Contains(backends, imp) && place > folderOf("store"):
 		return from == "demo"
 	case strings.HasPrefix(from, "kafka/") && strings.HasPrefix(imp, "kafka/"):
 		return placeIn(kafkaLayers, imp) <= placeIn(kafkaLayers, from)
 	}
-	return placeIn(folders, imp) >= 0 && placeIn(folders, imp) <= place
+	return folderOf(imp) >= 0 && folderOf(imp) <= place
 }
 
 func TestImports_ArchitectureListsTheFolders(t *testing.T) {
@@ -115,7 +120,7 @@ func TestImports_OnlyToTheRight(t *testing.T) {
 		if slices.ContainsFunc(outside, func(dir string) bool { return strings.HasPrefix(p.ImportPath, dir) }) {
 			continue
 		}
-		if placeIn(folders, shortName(p.ImportPath)) < 0 {
+		if folderOf(shortName(p.ImportPath)) < 0 {
 			t.Errorf("%s has no place in the import rules", p.ImportPath)
 			continue
 		}
