@@ -34,12 +34,12 @@ final class Backlog {
     /** The bytes of the records that nothing has looked at yet, and of all that are unfinished. */
     record Sizes(long fresh, long unfinished) {}
 
-    private record Attempt(Partition partition, long began) {}
+    private record Running(Partition partition, long began) {}
 
     // A partition moves to the end when it has had its turn, and is removed when it is empty.
     private final Map<TopicPartition, Partition> partitions = new LinkedHashMap<>();
     // These include partitions that have been revoked.
-    private final Map<TopicPartition, Attempt> running = new HashMap<>();
+    private final Map<TopicPartition, Running> running = new HashMap<>();
     // So many events would have fitted the time of a batch in each partition's last step.
     private final Map<TopicPartition, Long> paces = new HashMap<>();
     // The copier waits apart from the workers, so that the events that succeed do not wake it.
@@ -89,7 +89,7 @@ final class Backlog {
                     : partition.next(delivery -> isReady(delivery, partition, now), now >= retriesTurnAt);
             if (next != null) {
                 partitions.put(next.partition, partitions.remove(next.partition));
-                running.put(next.partition, new Attempt(partition, now));
+                running.put(next.partition, new Running(partition, now));
                 partition.begin(next, now);
                 next.attempts += next.step == Step.ATTEMPT ? 1 : 0;
                 return next;
@@ -139,8 +139,8 @@ final class Backlog {
         notifyAll();
     }
 
-    private Attempt release(TopicPartition place, long events) {
-        Attempt attempt = running.remove(place);
+    private Running release(TopicPartition place, long events) {
+        Running attempt = running.remove(place);
         attempt.partition().running = null;
         paces.put(place, events * BATCH_TIME / Math.max(now() - attempt.began(), 1));
         return attempt;
@@ -149,7 +149,7 @@ final class Backlog {
     /** Ends a step. Without a failure, the record is finished. */
     synchronized void end(Delivery delivery, Failure failure) {
         long now = now();
-        Attempt attempt = release(delivery.partition, 1);
+        Running attempt = release(delivery.partition, 1);
         Partition partition = attempt.partition();
         long took = now - attempt.began();
         // Slow retries get at most half of the time, so that they cannot starve the rest.
@@ -268,7 +268,7 @@ final class Backlog {
     /** Returns how long no worker has been free. */
     synchronized Duration stuckFor() {
         return running.size() < workers ? Duration.ZERO
-                : Duration.ofNanos(now() - running.values().stream().mapToLong(Attempt::began).max().orElseThrow());
+                : Duration.ofNanos(now() - running.values().stream().mapToLong(Running::began).max().orElseThrow());
     }
 
     /** Reports whether a handler runs, or a dead letter is being written. */

@@ -7,7 +7,6 @@ import java.util.Map;
 import java.util.Set;
 import java.util.function.Consumer;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -18,7 +17,7 @@ import org.springframework.transaction.support.TransactionSynchronizationUtils;
  * callbacks. The callbacks that follow a commit wait for the real one.
  */
 final class BatchCallbacks implements TransactionSynchronization {
-    private static final Logger log = LoggerFactory.getLogger(Inbox.class);
+    private static final Logger log = Loggers.named("Inbox");
 
     private record Waiting(Delivery delivery, List<TransactionSynchronization> callbacks,
             Map<Object, Object> resources) {}
@@ -52,12 +51,12 @@ final class BatchCallbacks implements TransactionSynchronization {
     }
 
     void endEvent(Delivery delivery) {
-        Inbox.requireUnmarked(transaction);
+        Attempt.requireUnmarked(transaction);
         transaction.flushChanges();
         List<TransactionSynchronization> callbacks = own();
         if (!callbacks.isEmpty()) {
             transaction.asIfCommitting(() -> callbacks.forEach(callback -> callback.beforeCommit(false)));
-            Inbox.requireUnmarked(transaction);
+            Attempt.requireUnmarked(transaction);
             transaction.flushChanges();
             setAside(delivery);
             transaction.flushChanges();
@@ -109,7 +108,7 @@ final class BatchCallbacks implements TransactionSynchronization {
             try {
                 call.accept(event.callbacks());
             } catch (RuntimeException | Error e) {
-                log.error(Inbox.CALLBACK_FAILED, event.delivery(), e.getClass().getName());
+                log.error(Attempt.CALLBACK_FAILED, event.delivery(), e.getClass().getName());
             } finally {
                 event.resources().putAll(swap(event.resources().keySet(), others));
             }

@@ -1,7 +1,8 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.Attempt.Outcome;
+import io.github.postrider.spring.Delivery.InboxRow;
 import io.github.postrider.spring.Failure.Kind;
-import io.github.postrider.spring.Inbox.Outcome;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
@@ -26,7 +27,7 @@ record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing
 
     /** Returns the outcomes of the first records, which are finished. It calls reach before each handler. */
     List<Outcome> apply(List<Delivery> batch, Consumer<Delivery> reach) {
-        return inbox.attempt(batch.get(0), () -> {
+        return new Attempt(inbox, batch.get(0)).run( () -> {
             var outcomes = new ArrayList<Outcome>();
             var handled = new ArrayList<Delivery>();
             batch.forEach(inbox::identify);
@@ -50,7 +51,8 @@ record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing
                 throw new Failure(Kind.RETRIABLE, DUPLICATE);
             }
             if (!handled.isEmpty()) {
-                inbox.inTransaction(handled, transaction -> handle(transaction, handled, batch.get(0), reach));
+                new Attempt(inbox, handled.get(0))
+                        .inTransaction(handled, transaction -> handle(transaction, handled, batch.get(0), reach));
             }
             return outcomes;
         });
@@ -70,7 +72,7 @@ record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing
             Consumer<Delivery> reach) throws SQLException {
         long began = System.nanoTime();
         Sql sql = inbox.sql(transaction);
-        InboxTable.Inserted row = claim(sql, batch);
+        InboxRow row = claim(sql, batch);
         var callbacks = new BatchCallbacks(transaction);
         first.handled = true;
         for (Delivery delivery : batch) {
@@ -78,9 +80,9 @@ record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing
                 throw new Failure(Kind.RETRIABLE, "it has taken more than " + TIME_LIMIT.toSeconds() + " s");
             }
             reach.accept(delivery);
-            tracing.continuing(delivery, properties.group(), () -> {
+            delivery.traced(tracing, properties.group(), () -> {
                 try {
-                    inbox.handle(transaction, delivery);
+                    new Attempt(inbox, delivery).handle(transaction);
                     requireSharing(delivery, callbacks.whyAlone());
                     callbacks.endEvent(delivery);
                     return null;
@@ -91,7 +93,7 @@ record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing
             Thread.interrupted(); // It was meant for this handler.
             ThreadContexts.clear();
             if (sql.database() == Database.POSTGRES && new PostgresTransaction(sql).hasEnded(row)) {
-                throw new Failure(Kind.RETRIABLE, Inbox.ABORTED);
+                throw new Failure(Kind.RETRIABLE, Attempt.ABORTED);
             }
         }
         return Outcome.APPLIED;
@@ -106,10 +108,10 @@ record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, Tracing
     }
 
     /** If a handler committed the rows, the events that follow it would count as applied. */
-    private InboxTable.Inserted claim(Sql sql, List<Delivery> batch) {
+    private InboxRow claim(Sql sql, List<Delivery> batch) {
         try {
             InboxTable table = inbox.table(sql);
-            InboxTable.Inserted row = table.insert(batch.stream().map(it -> it.id).toList(), true);
+            InboxRow row = table.insert(batch.stream().map(it -> it.id).toList(), true);
             Instant oldest = batch.stream().map(Delivery::originTime).min(Comparator.naturalOrder()).orElseThrow();
             if (row == null || inbox.isBeforeHorizon(table, oldest)) {
                 throw new Failure(Kind.RETRIABLE, DUPLICATE);

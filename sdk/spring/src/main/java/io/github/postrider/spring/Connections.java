@@ -4,7 +4,6 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.stream.Stream;
-import org.slf4j.LoggerFactory;
 import org.springframework.util.ClassUtils;
 
 /** Reaches the driver's connection behind a pool's. */
@@ -32,7 +31,7 @@ final class Connections {
         try {
             physical(connection).close();
         } catch (SQLException | RuntimeException e) {
-            LoggerFactory.getLogger(Connections.class).debug("cannot close a connection: {}", e.getClass().getName());
+            Loggers.named("Connections").debug("cannot close a connection: {}", e.getClass().getName());
         }
     }
 }

@@ -11,12 +11,11 @@ import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.common.errors.RecordTooLargeException;
 import org.apache.kafka.common.errors.RetriableException;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 import org.springframework.core.NestedExceptionUtils;
 
 /** Copies the records that were given up to the dead-letter topic, in a thread that no good event waits for. */
 final class Copier implements Runnable {
-    private static final Logger log = LoggerFactory.getLogger(Copier.class);
+    private static final Logger log = Loggers.named("Copier");
 
     private final GroupSettings properties;
     private final KafkaSettings kafka;

@@ -4,9 +4,10 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import javax.sql.DataSource;
-import org.slf4j.LoggerFactory;
 import org.springframework.core.PriorityOrdered;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
 import org.springframework.jdbc.datasource.ConnectionHolder;
@@ -28,8 +29,8 @@ import org.springframework.transaction.support.TransactionTemplate;
  * callbacks after COMMIT, and also for a transaction of Kafka or of another database.
  */
 final class DatabaseTransaction implements TransactionSynchronization, PriorityOrdered {
-    /** It is null outside a handler, and if the ids of its events are random. */
-    FollowUps followUps;
+    /** Derives the ids of a handler's events. It is null outside a handler, and if they are random. */
+    Function<OutboxEvent, UUID> followUps;
     private final TransactionManager manager;
     private final ConnectionHolder holder;
     private final TransactionStatus status;
@@ -219,7 +220,7 @@ final class DatabaseTransaction implements TransactionSynchronization, PriorityO
                 MyBatisBatches.flush();
             }
         } catch (RuntimeException e) {
-            LoggerFactory.getLogger(getClass()).debug("the undone statements failed: {}", e.getClass().getName());
+            Loggers.named("DatabaseTransaction").debug("the undone statements failed: {}", e.getClass().getName());
         }
     }
 
@@ -262,7 +263,7 @@ final class DatabaseTransaction implements TransactionSynchronization, PriorityO
                 connection().rollback();
             }
         } catch (SQLException | RuntimeException e) {
-            LoggerFactory.getLogger(getClass()).debug("cannot roll back: {}", e.getClass().getName());
+            Loggers.named("DatabaseTransaction").debug("cannot roll back: {}", e.getClass().getName());
         }
     }
 

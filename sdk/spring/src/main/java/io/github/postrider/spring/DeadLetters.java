@@ -2,7 +2,7 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
 import java.time.Instant;

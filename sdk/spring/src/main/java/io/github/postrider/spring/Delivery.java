@@ -9,6 +9,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -22,11 +23,13 @@ final class Delivery {
     /** A record that was given up is copied before its parked row is inserted, or a crash could lose the event. */
     enum Step { ATTEMPT, COPY, COPYING, PARK }
 
+    /** The transaction's id and the flag's earlier value are known only on PostgreSQL. */
+    record InboxRow(Instant processedAt, String transaction, String flagBefore) {}
+
     static final String[] TYPE_HEADERS = {"event_type", "ce_type", "eventType"};
     static final int PARKED_ID_BYTES = 255;
     static final int PARKED_KEY_CHARACTERS = 191;
     private static final Pattern TIME = Pattern.compile("\\d{4}-\\d\\d-\\d\\dT[\\d:.]+(Z|[+-]\\d\\d:\\d\\d)");
-    private static final Pattern CONTROL = Pattern.compile("\\p{Cc}");
     // This is about what the JVM needs for a record beside its bytes.
     private static final int OVERHEAD_BYTES = 900;
     private static final int HEADER_OVERHEAD_BYTES = 100;
@@ -40,7 +43,7 @@ final class Delivery {
     final boolean replayed;
     final String originTopic;
     /** It is null for a replay. */
-    final Track track;
+    final AssignmentState track;
     // These two are null if they are missing or unusable. Until a worker has identified it, they come from headers.
     volatile String id;
     volatile String type;
@@ -80,7 +83,7 @@ final class Delivery {
     /** Whether it is an old copy from the outbox. It is behind its successors anyway, so it parks nothing. */
     boolean superseded;
     /** The processed_at of the inbox row that the last unfinished attempt inserted. */
-    InboxTable.Inserted inboxRow;
+    InboxRow inboxRow;
     /** It is kept, with its stack trace, only for a dead letter. */
     volatile Failure failure;
     volatile String sqlState;
@@ -94,7 +97,7 @@ final class Delivery {
         this(record, replayTopic, null);
     }
 
-    Delivery(ConsumerRecord<byte[], byte[]> record, String replayTopic, Track track) {
+    Delivery(ConsumerRecord<byte[], byte[]> record, String replayTopic, AssignmentState track) {
         this.record = record;
         this.track = track;
         partition = new TopicPartition(record.topic(), record.partition());
@@ -175,17 +178,17 @@ final class Delivery {
 
     /** Whether the partition's previous owner can have had it. */
     boolean isInherited() {
-        return track == null || record.offset() < track.log().end();
+        return track == null || track.isInherited(record.offset());
     }
 
     /** Whether a previous owner that has frozen is likely to hold its inbox row. */
     boolean isContested() {
-        return attempts > 1 || (isInherited() && (track == null || track.handled.get() < CONTESTED_EVENTS));
+        return attempts > 1 || (isInherited() && (track == null || track.handled().get() < CONTESTED_EVENTS));
     }
 
     /** Whether it may have killed the previous owner, which handled so many events at once. */
     boolean isSuspect(int batch) {
-        return track != null && track.suspect && track.handled.get() < batch && isInherited();
+        return track != null && track.isSuspect() && track.handled().get() < batch && isInherited();
     }
 
     boolean canShare() {
@@ -248,11 +251,15 @@ final class Delivery {
             "trace_id", trace.length >= 4 ? trace[1] : null, "topic", originTopic, "error", error};
         for (int i = 0; i < texts.length; i += 2) {
             if (texts[i + 1] != null) {
-                line.addKeyValue(texts[i], printable(texts[i + 1]));
+                line.addKeyValue(texts[i], Names.printable(texts[i + 1]));
             }
         }
         return line.addKeyValue("partition", originPartition()).addKeyValue("offset", originOffset())
                 .addKeyValue("retry_count", Math.max(attempts - 1, 0));
+    }
+
+    <T> T traced(Tracing tracing, String group, Supplier<T> attempt) {
+        return tracing.continuing(group, record.topic(), id, this::header, attempt);
     }
 
     /** A replay has a new timestamp, so the event's age comes from the earliest time that the record carries. */
@@ -291,12 +298,7 @@ final class Delivery {
 
     @Override
     public String toString() {
-        return "event " + (id == null ? "without an id" : printable(id));
-    }
-
-    /** Keeps a header's text from forging a line in the log. */
-    static String printable(String text) {
-        return CONTROL.matcher(text).replaceAll("?");
+        return "event " + (id == null ? "without an id" : Names.printable(id));
     }
 
     /** Returns null if the bytes are not UTF-8. */

@@ -1,5 +1,6 @@
 package io.github.postrider.spring;
 
+import java.lang.reflect.Field;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -8,6 +9,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
+import org.springframework.util.ReflectionUtils;
 
 /** Why an attempt failed. Its own message is safe to log, but those of its causes can quote the payload. */
 final class Failure extends RuntimeException {
@@ -21,7 +23,7 @@ final class Failure extends RuntimeException {
             "(?s)(\\w+Callback; |could not execute |### Error |ERROR: [^\\n]*\\n +Detail: |Duplicate entry ').*";
     private static final Pattern PLATFORM = Pattern.compile("(java|jdk|sun|org\\.springframework)\\.");
     private static final Pattern ROOT_PACKAGE = Pattern.compile("^((\\w+\\.){0,2}).*");
-    private static final String OWN_PACKAGE = Failure.class.getPackageName() + ".";
+    private static final String OWN_PACKAGE = PermanentException.class.getPackageName() + ".";
     private static final int MAX_CAUSES = 50;
 
     enum Kind {
@@ -112,7 +114,7 @@ final class Failure extends RuntimeException {
         if (error instanceof Failure failure) {
             return failure;
         }
-        String text = error instanceof SQLException ? Delivery.printable(": " + error.getMessage()) : "";
+        String text = error instanceof SQLException ? Names.printable(": " + error.getMessage()) : "";
         return new Failure(Kind.UNAVAILABLE, "cannot use the inbox" + text, error);
     }
 
@@ -122,9 +124,12 @@ final class Failure extends RuntimeException {
                 .anyMatch(e -> e instanceof SQLException sql && DatabaseError.isOutage(sql));
     }
 
+    /** The field is read by reflection, because an accessor for this package would be part of the API. */
     Duration requestedDelay() {
-        return tree(getCause()).stream().filter(RetryAfterException.class::isInstance)
-                .map(request -> ((RetryAfterException) request).delay).findFirst().orElseThrow();
+        Field delay = ReflectionUtils.findField(RetryAfterException.class, "delay");
+        ReflectionUtils.makeAccessible(delay);
+        return (Duration) ReflectionUtils.getField(delay,
+                tree(getCause()).stream().filter(RetryAfterException.class::isInstance).findFirst().orElseThrow());
     }
 
     /** Returns null unless a database that uses such codes has failed. */

@@ -12,8 +12,6 @@ import org.springframework.util.Assert;
 
 /** Checks an event's names and headers against the limits of the Go writer. */
 final class Fields {
-    static final Pattern TOPIC_NAME = Pattern.compile("(?!\\.\\.?$)[\\w.-]{1,249}");
-
     private static final int MAX_HEADER_BYTES = 65_535;
     private static final List<String> REQUIRED = List.of("event_id", "aggregate_type", "aggregate_id", "event_type");
     // A surrogate without its partner has no form in UTF-8.
@@ -41,7 +39,7 @@ final class Fields {
         }
         // In another table, the column can have a meaning of its own.
         if (row.get("topic") instanceof String topic) {
-            Assert.isTrue(!table.own() || TOPIC_NAME.matcher(topic).matches(),
+            Assert.isTrue(!table.own() || Names.TOPIC.matcher(topic).matches(),
                     "the topic is not a valid name; Kafka allows 1 to 249 letters, digits and . _ -");
             checkLength("topic", topic, table);
         }

@@ -9,11 +9,10 @@ import java.util.List;
 import java.util.Map;
 import org.apache.kafka.common.TopicPartition;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /** Tells the log and the status of the records that Kafka deleted before the group had read them. */
 final class Gaps {
-    private static final Logger log = LoggerFactory.getLogger(Gaps.class);
+    private static final Logger log = Loggers.named("Gaps");
     private static final int KEPT = 100;
     private static final Duration REMINDER = Duration.ofMinutes(1);
 

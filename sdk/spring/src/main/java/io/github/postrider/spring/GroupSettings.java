@@ -1,7 +1,5 @@
 package io.github.postrider.spring;
 
-import io.github.postrider.spring.PostriderProperties.OnFailure;
-import io.github.postrider.spring.PostriderProperties.Start;
 import java.time.Duration;
 import java.util.Set;
 import org.springframework.util.Assert;
@@ -15,6 +13,10 @@ import org.springframework.util.Assert;
 record GroupSettings(String prefix, String group, Set<String> topics, boolean createTopics, Set<String> ignoredTypes,
         OnFailure onFailure, Duration retryFor, Duration unknownTypeFor, boolean continueOnLoss, Start start,
         Integer concurrency, int batch, String keyFile, Boolean payloadColumns, InboxSchema schema) {
+    enum OnFailure { DEAD_LETTER, SKIP, HOLD }
+
+    enum Start { EARLIEST, LATEST }
+
     static final String TOP_LEVEL = "postrider.";
     private static final int MAX_BATCH = 1000;
 
@@ -22,7 +24,7 @@ record GroupSettings(String prefix, String group, Set<String> topics, boolean cr
         Assert.isTrue(group == null || group.matches("[\\w.-]{1,242}"), () -> "the group '" + group
                 + "' is part of two topic names; use up to 242 letters, digits, '.', '_' and '-'");
         for (String topic : topics) {
-            Assert.isTrue(Fields.TOPIC_NAME.matcher(topic).matches(), () -> prefix + "topics has '" + topic
+            Assert.isTrue(Names.TOPIC.matcher(topic).matches(), () -> prefix + "topics has '" + topic
                     + "', which is not a topic's name; list names, and not patterns, with commas between them");
         }
         Assert.isTrue(ignoredTypes.stream().noneMatch(type -> type.length() > 1 && type.contains("*")),

@@ -12,8 +12,8 @@ final class Groups implements SmartInitializingSingleton {
     private final List<Handlers> all;
     private final ConfigurableListableBeanFactory beans;
 
-    Groups(PostriderProperties properties, Json json, ConfigurableListableBeanFactory beans) {
-        all = properties.groups().stream().map(settings -> new Handlers(settings, json, beans)).toList();
+    Groups(List<GroupSettings> groups, Json json, ConfigurableListableBeanFactory beans) {
+        all = groups.stream().map(settings -> new Handlers(settings, json, beans)).toList();
         this.beans = beans;
     }
 

@@ -18,7 +18,6 @@ import java.util.function.Consumer;
 import java.util.regex.Pattern;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.core.ResolvableType;
@@ -52,7 +51,7 @@ final class Handlers {
     /** What a handler that has asked for tombstones gets. */
     enum Tombstone { NULL, EMPTY }
 
-    private static final Logger log = LoggerFactory.getLogger(Handlers.class);
+    private static final Logger log = Loggers.named("Handlers");
     private static final String OTHERS = "*";
     private static final int MAX_LOGGED_TYPES = 100;
     private static final Pattern NO_PAYLOADS = Pattern.compile("org\\.apache\\.kafka\\.clients\\.consumer\\.|"
@@ -64,12 +63,14 @@ final class Handlers {
     private final Json json;
     private final ConfigurableListableBeanFactory beans;
     private Consumer<Reader.Payload> validation = payload -> {};
+    private final Shapes shapes;
     private volatile Reader reader;
 
     Handlers(GroupSettings settings, Json json, ConfigurableListableBeanFactory beans) {
         this.settings = settings;
         this.json = json;
         this.beans = beans;
+        shapes = new Shapes(json);
     }
 
     /** Follows the last handler that is added. */
@@ -90,7 +91,7 @@ final class Handlers {
         if (decoder == null || ClassUtils.getMethod(AopUtils.getTargetClass(decoder), "decode", ConsumerRecord.class,
                 Type.class).isDefault()) {
             for (Handler handler : byType.values()) {
-                String fault = Inspection.fault(json, handler.payloadType());
+                String fault = Inspection.fault(shapes, handler.payloadType());
                 Assert.state(fault == null, "the handler of " + handler.type() + " cannot read its events: " + fault);
             }
         }
@@ -98,14 +99,14 @@ final class Handlers {
 
     /** Only a consumer reads the key file, so a test or a replica that only writes need not have it. */
     void useKeys(String file) {
-        reader = new Reader(json, beans.getBeanProvider(EventDecoder.class).getIfAvailable(),
+        reader = new Reader(shapes, beans.getBeanProvider(EventDecoder.class).getIfAvailable(),
                 file == null || file.isEmpty() ? null : new Keys(file, json), settings.payloadColumns());
     }
 
     void add(Handler handler) {
         String type = handler.type();
         Assert.state(type != null && !type.isBlank(), "a handler has no event type; name one");
-        Assert.state(Libraries.KAFKA, () -> type + " has a handler, but " + PostriderConsumer.NO_KAFKA);
+        Assert.state(Libraries.KAFKA, () -> type + " has a handler, but " + Libraries.NO_KAFKA);
         Assert.state(!NO_PAYLOADS.matcher(handler.payloadType().getTypeName()).find(), () -> "the handler of " + type
                 + " takes a " + handler.payloadType().getTypeName() + ", but it gets one event at a time, even with "
                 + "postrider.batch; take the payload, or an Event of it, which also has the record");
@@ -136,7 +137,7 @@ final class Handlers {
         if (ignored.contains(type) || !ignored.contains(OTHERS) || byType.containsKey(type)) {
             return ignored.contains(type);
         }
-        String name = Delivery.printable(type.substring(0, Math.min(type.length(), 255)));
+        String name = Names.printable(type.substring(0, Math.min(type.length(), 255)));
         if (logged.size() < MAX_LOGGED_TYPES && logged.add(name)) {
             log.warn("the type {} has no handler, so its events are passed over", name);
         }
@@ -153,7 +154,7 @@ final class Handlers {
         }
         Handler handler = byType.get(delivery.type);
         if (handler == null) {
-            throw new Failure(Kind.UNKNOWN_TYPE, "no handler for type " + Delivery.printable(delivery.type)
+            throw new Failure(Kind.UNKNOWN_TYPE, "no handler for type " + Names.printable(delivery.type)
                     + "; add one, or list it in " + settings.prefix() + "ignored-types");
         }
         handler.action().apply(new Event<>(delivery.id, payload(delivery, handler), delivery.record, delivery.type,
@@ -172,7 +173,7 @@ final class Handlers {
     }
 
     private Object withoutFields(Type type) throws IOException {
-        if (!json.layout(type, null).hasNoFields()) {
+        if (!shapes.of(type, null).hasNoFields()) {
             throw Failure.undecodable("the event is a tombstone, whose payload is null; to receive those, "
                     + "take an Optional or a @Nullable parameter");
         }

@@ -1,5 +1,6 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.Delivery.InboxRow;
 import java.sql.SQLException;
 import java.time.Instant;
 import java.time.OffsetDateTime;
@@ -8,9 +9,6 @@ import java.util.stream.Stream;
 
 /** The statements on the inbox's tables. Except on MySQL, an attempt knows its own row by processed_at. */
 record InboxTable(Sql sql, String group, ServerWatch server) {
-    /** The transaction's id and the flag's earlier value are known only on PostgreSQL. */
-    record Inserted(Instant processedAt, String transaction, String flagBefore) {}
-
     private static final String INTO = "INSERT INTO inbox_events (consumer_group, event_id)";
     // This is Sql.briefly in one statement: the server evaluates the last list in order, and each subquery when it
     // first needs it. Druid's wall allows set_config nowhere else.
@@ -30,7 +28,7 @@ record InboxTable(Sql sql, String group, ServerWatch server) {
      * Returns one of the new rows, or null if any is a duplicate. After a SELECT, two members could both go on.
      * The wait for another member's row is short. On MySQL that costs two statements, so it is only if one is likely.
      */
-    Inserted insert(List<String> ids, boolean contested) throws SQLException {
+    InboxRow insert(List<String> ids, boolean contested) throws SQLException {
         if (sql.database() == Database.POSTGRES) {
             String flag = new PostgresTransaction(sql).flag();
             try (var insert = ids.size() == 1 ? sql.prepare(POSTGRES_ONE, group, ids.get(0))
@@ -40,7 +38,7 @@ record InboxTable(Sql sql, String group, ServerWatch server) {
                 rows.next();
                 server.require(Server.postgres(rows.getObject("started", OffsetDateTime.class)));
                 OffsetDateTime time = rows.getObject("processed_at", OffsetDateTime.class);
-                return time == null ? null : new Inserted(time.toInstant(), rows.getString("xact"), flag);
+                return time == null ? null : new InboxRow(time.toInstant(), rows.getString("xact"), flag);
             }
         }
         boolean mysql = sql.database().isMySqlOrMariaDb();
@@ -63,7 +61,7 @@ record InboxTable(Sql sql, String group, ServerWatch server) {
             }
             throw e;
         }
-        return new Inserted(mysql ? Instant.EPOCH : find(ids.get(0)), null, null);
+        return new InboxRow(mysql ? Instant.EPOCH : find(ids.get(0)), null, null);
     }
 
     /** Returns the row's processed_at, or null if there is no row. */

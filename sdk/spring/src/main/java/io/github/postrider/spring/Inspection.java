@@ -20,29 +20,29 @@ final class Inspection {
     private static final Pattern INNER_SEPARATORS = Pattern.compile("(?<=.)[_. -](?=.)");
     private static final int MAX_TYPES = 10_000; // A generic class can nest without end.
 
-    private final Json json;
+    private final Shapes shapes;
     private final boolean framed;
     private boolean allowsAbsent;
 
     /** If the record is framed, it has a schema id, so that a string can be an encrypted field too. */
-    Inspection(Json json, boolean framed) {
-        this.json = json;
+    Inspection(Shapes shapes, boolean framed) {
+        this.shapes = shapes;
         this.framed = framed;
     }
 
     /** Returns why a type or one of its parts cannot read what it writes, or null. */
-    static String fault(Json json, Type type) {
+    static String fault(Shapes shapes, Type type) {
         var seen = new HashSet<Type>(List.of(type));
-        for (var left = new ArrayDeque<Layout>(List.of(json.layout(type, null))); !left.isEmpty(); ) {
+        for (var left = new ArrayDeque<Layout>(List.of(shapes.of(type, null))); !left.isEmpty(); ) {
             Layout layout = left.remove();
             if (layout.fault() != null) {
                 return layout.fault();
             }
             Stream.concat(Stream.of(layout.items()), layout.properties().values().stream().map(Property::type))
                     .filter(it -> it != null && seen.size() < MAX_TYPES && seen.add(it))
-                    .forEach(it -> left.add(json.layout(it, null)));
+                    .forEach(it -> left.add(shapes.of(it, null)));
             if (layout.kind() == Kind.SUBTYPES) {
-                Beans.concreteClasses(layout.type()).forEach(it -> left.add(json.layout(it, Layout.ITSELF)));
+                Beans.concreteClasses(layout.type()).forEach(it -> left.add(shapes.of(it, Layout.ITSELF)));
             }
         }
         return null;
@@ -54,7 +54,7 @@ final class Inspection {
     }
 
     void visit(Type type, Object value, String path, boolean isTop) {
-        Layout layout = json.layout(type, null);
+        Layout layout = shapes.of(type, null);
         if (layout.kind() != Kind.ANY) {
             requirePlain(value, path);
         }
@@ -64,19 +64,19 @@ final class Inspection {
             visitItems(layout.items(), map.values(), path, isTop);
         } else if (value instanceof Map<?, ?> object) {
             String named = layout.typeProperty();
-            Layout bean = named != null && object.get(named) instanceof String id ? json.layout(type, id) : layout;
+            Layout bean = named != null && object.get(named) instanceof String id ? shapes.of(type, id) : layout;
             if (bean.fault() != null) {
                 throw Failure.undecodable(bean.fault());
             } else if (bean.kind() == Kind.BEAN) {
                 visitBean(bean, object, named, path, isTop);
             }
         } else if (layout.kind() == Kind.VALUE && Scalars.isDoubtful(layout.type(), value)) {
-            Scalars.check(json, layout.type(), value, path);
+            Scalars.check(shapes.json, layout.type(), value, path);
         }
     }
 
     private void visitItems(Type type, Collection<?> items, String path, boolean isTop) {
-        Class<?> raw = json.layout(type, null).type();
+        Class<?> raw = shapes.of(type, null).type();
         for (Object item : items) {
             if (item == null && raw.isPrimitive() && raw != boolean.class) {
                 throw Failure.undecodable(path + " has a null, which would become 0; take a List");
@@ -150,7 +150,7 @@ final class Inspection {
                 if (own.equals(spelling) || (("is" + own).equals(spelling) && Beans.has(bean.type(), member))
                         || (own.equals("is" + spelling) && object.get(member) instanceof Boolean)) {
                     throw Failure.undecodable(path + "." + property.name() + " would stay empty, because the payload "
-                            + "spells it " + Delivery.printable(member.substring(0, Math.min(member.length(), 64)))
+                            + "spells it " + Names.printable(member.substring(0, Math.min(member.length(), 64)))
                             + "; add @JsonAlias, or override spring.jackson.property-naming-strategy with @JsonNaming");
                 }
             }

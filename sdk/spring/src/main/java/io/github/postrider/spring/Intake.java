@@ -19,7 +19,6 @@ import org.apache.kafka.common.errors.SerializationException;
 import org.apache.kafka.common.header.Headers;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 import org.springframework.core.NestedExceptionUtils;
 
 /** Fetches records into the backlog, within a bound on memory. One that cannot be read stops only its partition. */
@@ -27,7 +26,7 @@ final class Intake {
     /** The client unpacks this many before their size is known. */
     static final int POLL_RECORDS = 10;
 
-    private static final Logger log = LoggerFactory.getLogger(Intake.class);
+    private static final Logger log = Loggers.named("Intake");
     // Records that only wait for their turn get this much in a partition, and half of the budget in all.
     private static final long PARTITION_BYTES = 4 << 20;
     // When waiting keys have taken the whole budget, the other partitions go on with this part of their share.

@@ -1,23 +1,15 @@
 package io.github.postrider.spring;
 
-import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonToken;
 import com.fasterxml.jackson.databind.BeanDescription;
-import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
-import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonMappingException;
-import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.JsonSerializer;
 import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.PropertyName;
 import com.fasterxml.jackson.databind.SerializationConfig;
 import com.fasterxml.jackson.databind.SerializationFeature;
 import com.fasterxml.jackson.databind.SerializerProvider;
-import com.fasterxml.jackson.databind.annotation.JsonDeserialize;
-import com.fasterxml.jackson.databind.deser.BeanDeserializerBase;
-import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
 import com.fasterxml.jackson.databind.jsontype.TypeSerializer;
 import com.fasterxml.jackson.databind.module.SimpleModule;
 import com.fasterxml.jackson.databind.ser.BeanSerializerModifier;
@@ -26,7 +18,6 @@ import com.fasterxml.jackson.databind.ser.std.ToEmptyObjectSerializer;
 import java.io.IOException;
 import java.lang.reflect.Member;
 import java.lang.reflect.Type;
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.Map;
@@ -105,46 +96,6 @@ record Jackson2(ObjectMapper mapper, ObjectMapper copy, Checks checks) implement
         }
     }
 
-    @Override
-    public Layout layout(Type declared, String typeId) throws IOException {
-        var config = mapper.getDeserializationConfig();
-        var context = ((DefaultDeserializationContext) mapper.getDeserializationContext()).createDummyInstance(config);
-        JavaType type = mapper.constructType(declared);
-        type = type.isReferenceType() ? type.getReferencedType() : type;
-        var subtypes = context.getFactory().findTypeDeserializer(config, type);
-        if (type.isJavaLangObject() || type.isTypeOrSubTypeOf(JsonNode.class)) {
-            return Layout.of(Layout.Kind.ANY, type.getRawClass());
-        } else if (config.useRootWrapping()) {
-            return Layout.of(Layout.Kind.OTHER, type.getRawClass());
-        } else if (subtypes != null && typeId == null) {
-            return Layout.subtypes(type.getRawClass(), subtypes.getPropertyName());
-        }
-        return layout(context, subtypes == null || typeId.equals(Layout.ITSELF) ? type
-                : subtypes.getTypeIdResolver().typeFromId(context, typeId));
-    }
-
-    private Layout layout(DeserializationContext context, JavaType type) throws IOException {
-        var reader = context.findContextualValueDeserializer(type, null);
-        if (type.isContainerType() && reader.getClass().getName().startsWith("com.fasterxml.")) {
-            return Layout.container(type.getRawClass(), type.isMapLikeType(), type.getContentType());
-        }
-        Class<?> raw = type.getRawClass();
-        if (!(reader instanceof BeanDeserializerBase bean) || bean.getValueInstantiator().canCreateUsingDelegate()) {
-            return Layout.readBy(reader.getClass(), raw);
-        }
-        var properties = new ArrayList<Layout.Property>();
-        bean.properties().forEachRemaining(it -> properties.add(Layout.Property.of(it.getName(),
-                it.findAliases(context.getConfig()).stream().map(PropertyName::getSimpleName).toList(),
-                it.getAnnotation(JsonDeserialize.class) != null ? null : it.getType(), it.getType().getRawClass(),
-                it.getMember() == null ? null : it.getMember().getMember(), it::getAnnotation)));
-        copy.writerFor(type); // Checks then sees its serializer.
-        var maker = bean.getValueInstantiator();
-        var included = mapper.getSerializationConfig().getDefaultPropertyInclusion(raw).getValueInclusion();
-        return Layout.bean(new Bean(raw, maker.getValueClass(),
-                maker.canCreateUsingDefault() || maker.canCreateFromObjectWith(), checks.written.get(raw),
-                included == JsonInclude.Include.NON_DEFAULT), properties, bean.isCaseInsensitive());
-    }
-
     private static final class Copy extends ObjectMapper {
         private static final long serialVersionUID = 1;
 
@@ -155,7 +106,7 @@ record Jackson2(ObjectMapper mapper, ObjectMapper copy, Checks checks) implement
 
     static final class Checks extends BeanSerializerModifier {
         private static final long serialVersionUID = 1;
-        private final transient Map<Class<?>, Map<String, Member>> written = new ConcurrentHashMap<>();
+        final transient Map<Class<?>, Map<String, Member>> written = new ConcurrentHashMap<>();
 
         @Override
         public JsonSerializer<?> modifySerializer(

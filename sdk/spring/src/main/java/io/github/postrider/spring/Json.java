@@ -6,7 +6,6 @@ import java.io.IOException;
 import java.lang.reflect.Type;
 import java.util.Map;
 import java.util.Optional;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Predicate;
 import org.springframework.beans.factory.BeanFactoryUtils;
 import org.springframework.beans.factory.ListableBeanFactory;
@@ -42,9 +41,6 @@ final class Json implements SmartInitializingSingleton {
 
         /** Returns the JSON of an object's members, in order. */
         Map<String, byte[]> members(byte[] json) throws IOException;
-
-        /** The id is null, or names one of the type's subtypes. */
-        Layout layout(Type type, String typeId) throws IOException;
     }
 
     /** A value would not be in the JSON. */
@@ -58,12 +54,7 @@ final class Json implements SmartInitializingSingleton {
         }
     }
 
-    private record Subtype(Type type, String id) {}
-
-    private static final int MAX_LAYOUTS = 10_000;
-
     private final SingletonSupplier<Optional<Mapper>> mapper;
-    private final Map<Subtype, Layout> layouts = new ConcurrentHashMap<>();
 
     /** The mapper is looked up on first use, because an entity listener needs the outbox before most beans exist. */
     Json(ApplicationContext context) {
@@ -153,29 +144,6 @@ final class Json implements SmartInitializingSingleton {
         } catch (IOException | IndexOutOfBoundsException | IllegalArgumentException e) {
             return Map.of();
         }
-    }
-
-    /** An id that names no subtype is not remembered, because it comes from a record. Reading reports it. */
-    Layout layout(Type type, String typeId) {
-        var key = new Subtype(type, typeId);
-        Layout layout = layouts.get(key);
-        if (layout == null) {
-            try {
-                layout = require().layout(type, typeId);
-                String other = layout.kind() != Layout.Kind.BEAN && !layout.type().isEnum() && layout.fault() == null
-                        ? null : require().foreignAnnotation(layout.type());
-                layout = other == null ? layout
-                        : Layout.faulty(layout.type(), layout.type().getSimpleName() + " " + other);
-            } catch (IOException | RuntimeException e) {
-                boolean isDefinition = typeId == null || typeId.equals(Layout.ITSELF);
-                layout = Layout.faulty(Void.class,
-                        isDefinition ? NestedExceptionUtils.getMostSpecificCause(e).getMessage() : null);
-            }
-            if (typeId == null || layout.kind() == Layout.Kind.BEAN && layouts.size() < MAX_LAYOUTS) {
-                layouts.put(key, layout);
-            }
-        }
-        return layout;
     }
 
     /** Without a mapper, the database has to decide. */

@@ -36,7 +36,7 @@ record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer,
 
     static KafkaSettings of(ApplicationContext context, GroupSettings properties) {
         ConsumerFactory<?, ?> consumers = consumers(context);
-        Assert.state(consumers != null, "postrider.group is set, but " + PostriderConsumer.NO_KAFKA);
+        Assert.state(consumers != null, "postrider.group is set, but " + Libraries.NO_KAFKA);
         KafkaAdmin admins = context.getBeanProvider(KafkaAdmin.class).getIfUnique();
 
         Map<String, Object> base = new HashMap<>(consumers.getConfigurationProperties());

@@ -13,7 +13,6 @@ import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.TopicPartition;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Starts a group at the end of the topics that it has never read. One commit covers all partitions of a topic, so one
@@ -21,7 +20,7 @@ import org.slf4j.LoggerFactory;
  * application's start, so that a service gets its own first events.
  */
 final class Latest {
-    private static final Logger log = LoggerFactory.getLogger(Latest.class);
+    private static final Logger log = Loggers.named("Latest");
     private static final Duration TIMEOUT = Duration.ofSeconds(10);
 
     private final long since;

@@ -16,6 +16,8 @@ final class Libraries {
     static final boolean MYBATIS = has("org.mybatis.spring.SqlSessionHolder");
     static final boolean OPEN_TELEMETRY = has("io.opentelemetry.api.OpenTelemetry");
     static final boolean VALIDATION = has("jakarta.validation.Validator");
+    static final String NO_KAFKA = "the service has no Kafka consumer factory; "
+            + "add spring-kafka on Boot 3, or spring-boot-starter-kafka on Boot 4";
 
     private Libraries() {}
 

@@ -3,6 +3,7 @@ package io.github.postrider.spring;
 import static java.util.stream.Collectors.toMap;
 
 import io.github.postrider.spring.Joining.History;
+import io.github.postrider.spring.Originals.End;
 import io.github.postrider.spring.Position.Mark;
 import java.time.Duration;
 import java.util.Collection;
@@ -25,12 +26,6 @@ import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 
 /** Asks Kafka about partitions without waiting. Each has its own answer, so one without a leader delays no other. */
 record Logs(Admin admin, String group) implements AutoCloseable {
-    /** The id is in hex, or empty if Kafka has no topic ids. The group's offset is null if there is none. */
-    record Log(String topicId, long start, long end, OffsetAndMetadata committed) {}
-
-    /** The offset is NONE if there is no such partition. */
-    record End(String topicId, long offset) {}
-
     CompletableFuture<End> end(TopicPartition partition) {
         var missing = CompletableFuture.completedFuture(new End("", Position.NONE));
         return future(admin.describeTopics(List.of(partition.topic())).topicNameValues().get(partition.topic()))
@@ -41,7 +36,7 @@ record Logs(Admin admin, String group) implements AutoCloseable {
                         : CompletableFuture.failedFuture(error));
     }
 
-    Map<TopicPartition, CompletableFuture<Log>> describe(Collection<TopicPartition> partitions) {
+    Map<TopicPartition, CompletableFuture<PartitionOffsets>> describe(Collection<TopicPartition> partitions) {
         var ids = ids(partitions);
         var starts = list(partitions, OffsetSpec.earliest());
         var ends = list(partitions, OffsetSpec.latest());
@@ -50,8 +45,8 @@ record Logs(Admin admin, String group) implements AutoCloseable {
             var id = ids.get(partition.topic());
             var start = future(starts.partitionResult(partition));
             var end = future(ends.partitionResult(partition));
-            return CompletableFuture.allOf(id, start, end, offsets).thenApply(done ->
-                    new Log(id.join(), start.join().offset(), end.join().offset(), offsets.join().get(partition)));
+            return CompletableFuture.allOf(id, start, end, offsets).thenApply(done -> new PartitionOffsets(
+                    id.join(), start.join().offset(), end.join().offset(), offsets.join().get(partition)));
         }));
     }
 

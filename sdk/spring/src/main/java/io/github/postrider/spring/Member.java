@@ -18,7 +18,6 @@ import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.OffsetMetadataTooLarge;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * One membership of the consumer group: its rebalances and offsets. Only the polling thread calls it.
@@ -27,7 +26,7 @@ import org.slf4j.LoggerFactory;
  * stop the member's other partitions, and keep it from leaving the group.
  */
 final class Member implements ConsumerRebalanceListener, AutoCloseable {
-    private static final Logger log = LoggerFactory.getLogger(Member.class);
+    private static final Logger log = Loggers.named("Member");
     private static final Duration POLL = Duration.ofMillis(100);
     private static final Duration STARTING_POLL = Duration.ofMillis(10);
     private static final Duration COMMIT_INTERVAL = Duration.ofMillis(500);

@@ -1,13 +1,14 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.spring.Failure.Kind;
-import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.function.Function;
 import org.apache.kafka.common.TopicPartition;
 
 /**
@@ -15,13 +16,15 @@ import org.apache.kafka.common.TopicPartition;
  * restored database catches up.
  */
 final class Originals {
-    static final Duration CHECK = Duration.ofSeconds(1);
     private static final int KAFKA_SECONDS = 5;
 
-    private record Answer(Logs.End end, long at) {}
+    /** The offset is NONE if there is no such partition. */
+    record End(String topicId, long offset) {}
+
+    private record Answer(End end, long at) {}
 
     /** It is set before the first record is fetched. */
-    volatile Logs logs;
+    volatile Function<TopicPartition, CompletableFuture<End>> askKafka;
     private final GroupSettings properties;
     private final Inbox inbox;
     private final Map<TopicPartition, Answer> answers = new ConcurrentHashMap<>();
@@ -46,7 +49,7 @@ final class Originals {
     void requirePassed(Delivery delivery) {
         var partition = new TopicPartition(delivery.originTopic, delivery.originPartition());
         long offset = delivery.originOffset();
-        Logs.End end = end(partition, offset);
+        End end = end(partition, offset);
         boolean waits = inbox.apart(sql -> isAhead(offset, new PositionTable(sql, properties.group())
                         .find(Position.Row.of(partition.topic(), end.topicId(), partition.partition())), end.offset())
                 && (delivery.id == null || !inbox.table(sql).hasAny(List.of(delivery.id))));
@@ -55,13 +58,14 @@ final class Originals {
         }
     }
 
-    private Logs.End end(TopicPartition partition, long offset) {
+    private End end(TopicPartition partition, long offset) {
         Answer known = answers.get(partition);
-        if (known != null && offset < known.end().offset() && System.nanoTime() - known.at() < CHECK.toNanos()) {
+        if (known != null && offset < known.end().offset()
+                && System.nanoTime() - known.at() < Policy.ORIGINAL_CHECK.toNanos()) {
             return known.end();
         }
         try {
-            Logs.End end = logs.end(partition).get(KAFKA_SECONDS, TimeUnit.SECONDS);
+            End end = askKafka.apply(partition).get(KAFKA_SECONDS, TimeUnit.SECONDS);
             if (end.offset() != Position.NONE) {
                 answers.put(partition, new Answer(end, System.nanoTime()));
             }

@@ -15,6 +15,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.StringJoiner;
 import java.util.UUID;
+import java.util.function.Function;
 import org.springframework.jdbc.core.SqlParameterValue;
 import org.springframework.util.Assert;
 
@@ -28,19 +29,20 @@ final class OutboxRow {
     private boolean derived;
 
     /** The follow-ups are null outside a handler. */
-    OutboxRow(OutboxEvent event, OutboxTable table, ZoneId zone, Json json, Tracing tracing, FollowUps followUps) {
-        derived = followUps != null && !event.columns.containsKey("event_id");
+    OutboxRow(OutboxEvent event, OutboxTable table, ZoneId zone, Json json, Tracing tracing,
+            Function<OutboxEvent, UUID> followUps) {
+        derived = followUps != null && !event.columns().containsKey("event_id");
         this.table = table;
         var columns = new LinkedHashMap<String, Object>();
-        columns.put("event_id", derived ? followUps.next(event) : UUID.randomUUID());
-        columns.put("payload", Payloads.valueOf(event.payload, table, json));
-        columns.putAll(event.columns);
-        columns.compute("headers", (name, given) -> Fields.headers(given, event.headers, table, json, tracing));
+        columns.put("event_id", derived ? followUps.apply(event) : UUID.randomUUID());
+        columns.put("payload", Payloads.valueOf(event.payload(), table, json));
+        columns.putAll(event.columns());
+        columns.compute("headers", (name, given) -> Fields.headers(given, event.headers(), table, json, tracing));
         columns.forEach((name, value) -> values.put(name, value instanceof Map ? json.text(value) : convert(value)));
-        if (event.notBefore != null) {
+        if (event.notBefore() != null) {
             Assert.isTrue(!columns.containsKey("next_retry_at"),
                     "notBefore and next_retry_at fill the same column; set only notBefore");
-            Schedule.dueValue(event.notBefore, zone, table).ifPresent(due -> values.put("next_retry_at", due));
+            Schedule.dueValue(event.notBefore(), zone, table).ifPresent(due -> values.put("next_retry_at", due));
         }
         Fields.checkNames(values, table);
     }

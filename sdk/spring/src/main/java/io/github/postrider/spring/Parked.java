@@ -1,6 +1,6 @@
 package io.github.postrider.spring;
 
-import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;

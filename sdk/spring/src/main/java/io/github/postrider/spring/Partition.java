@@ -1,6 +1,7 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.spring.Delivery.Step;
+import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -22,6 +23,8 @@ import java.util.stream.Stream;
 /** The unfinished records of one assignment of a partition. They run in order, but step around the keys that wait. */
 final class Partition {
     static final int SHOWN_KEYS = 100;
+    static final long REPORT_AFTER = Duration.ofSeconds(10).toNanos();
+    static final long OVERDUE_AFTER = Duration.ofSeconds(30).toNanos();
     // Each waiting key keeps their count valid for this long, so counting takes a fixed share of the time.
     private static final long CENSUS_NANOS = 100_000;
     private static final Comparator<Delivery> DUE =
@@ -259,13 +262,17 @@ final class Partition {
                 shown.add(head);
                 continue;
             }
-            reported += Reports.isReported(head, waited) ? 1 : 0;
-            if (waited >= Reports.OVERDUE_AFTER) {
+            reported += isReported(head, waited) ? 1 : 0;
+            if (waited >= OVERDUE_AFTER) {
                 overdue.merge(head.originTopic, 1L, Long::sum);
             }
         }
         unlisted = new Unlisted(reported, overdue);
         countAgainAt = now + waiting.size() * CENSUS_NANOS;
+    }
+
+    static boolean isReported(Delivery delivery, long waited) {
+        return waited >= REPORT_AFTER && !delivery.waitsFor.equals("behind");
     }
 
     private Object key(Delivery delivery) {

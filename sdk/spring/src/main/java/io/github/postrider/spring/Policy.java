@@ -1,7 +1,7 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.spring.Failure.Kind;
-import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import java.time.Duration;
 import java.util.function.LongSupplier;
 import org.springframework.util.ConcurrentLruCache;
@@ -10,6 +10,7 @@ import org.springframework.util.ConcurrentLruCache;
 final class Policy {
     static final Duration FIRST_PAUSE = Duration.ofMillis(100);
     static final Duration LONGEST_PAUSE = Duration.ofSeconds(30);
+    static final Duration ORIGINAL_CHECK = Duration.ofSeconds(1);
     private static final Duration LONGEST_OUTAGE_PAUSE = Duration.ofSeconds(5);
     private static final Duration SHORTEST_DELAY = Duration.ofMillis(10);
     // A longer one would overflow the clock's nanoseconds.
@@ -38,7 +39,7 @@ final class Policy {
             return min(max(failure.requestedDelay(), SHORTEST_DELAY), LONGEST_DELAY);
         }
         if (kind == Kind.AHEAD) {
-            return Originals.CHECK;
+            return Policy.ORIGINAL_CHECK;
         }
         if (kind == Kind.UNAVAILABLE || kind == Kind.UNREACHABLE) {
             return outagePause(delivery);

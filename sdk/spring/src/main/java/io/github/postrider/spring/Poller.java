@@ -27,7 +27,6 @@ import org.apache.kafka.common.errors.FencedInstanceIdException;
 import org.apache.kafka.common.errors.InconsistentGroupProtocolException;
 import org.apache.kafka.common.errors.RetriableException;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 import org.springframework.core.NestedExceptionUtils;
 
 /**
@@ -35,7 +34,7 @@ import org.springframework.core.NestedExceptionUtils;
  * taking requests while Kafka is down.
  */
 final class Poller {
-    private static final Logger log = LoggerFactory.getLogger(Poller.class);
+    private static final Logger log = Loggers.named("Poller");
     // This much of a shutdown, or a third of a short one, is kept for committing and leaving the group.
     private static final Duration LEAVING = Duration.ofSeconds(10);
     private static final int RETRY_SECONDS = 5;
@@ -188,12 +187,12 @@ final class Poller {
                     new Intake.Bytes(), new Intake.Bytes());
             var intake = new Intake(client, properties.replayTopic(), backlog, singly, budget);
             var positions = new Positions(properties, intake, backlog, inbox.parked, logs, rounds, gaps);
-            inbox.originals.logs = logs;
+            inbox.originals.askKafka = logs::end;
             inbox.onOutage = positions::onOutage;
             Runnable unbind = metrics.bind(client);
             try (var joined = new Member(client, properties, backlog, inbox.parked, intake, positions,
                     kafka.maxPollInterval(), latest)) {
-                if (properties.start() == PostriderProperties.Start.LATEST) {
+                if (properties.start() == GroupSettings.Start.LATEST) {
                     latest.findEnds(client, properties.topics(), rows);
                 }
                 member = joined;
@@ -246,7 +245,7 @@ final class Poller {
         snapshots.forEach(snapshot ->
                 snapshot.unlisted().overdue().forEach((topic, keys) -> blocked.merge(topic, keys, Long::sum)));
         snapshots.stream().flatMap(snapshot -> snapshot.blockers().stream())
-                .filter(blocker -> blocker.waited() >= Reports.OVERDUE_AFTER)
+                .filter(blocker -> blocker.waited() >= Partition.OVERDUE_AFTER)
                 .forEach(blocker -> blocked.merge(blocker.delivery().originTopic, 1L, Long::sum));
         boolean up = current != null && problem(current) == null;
         metrics.show(up, current == null ? Map.of() : current.lags(), blocked);

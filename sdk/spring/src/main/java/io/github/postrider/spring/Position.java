@@ -10,6 +10,7 @@ final class Position {
     /** Holds the time at which this database began to keep the group's positions. No topic has such a name. */
     static final Row SINCE = new Row(STREAM_PREFIX + "*", "since");
 
+    static final String RESTORED = "the database has lost the partition's saved position, as after a restore";
     private static final int MAX_STREAM = 255;
     // The service may have no JSON library. Quotes are escaped within strings, so only fields match.
     private static final Pattern REPORT = Pattern.compile("postrider waiting=\\{.*}\\x00?");

@@ -21,14 +21,13 @@ import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.TopicPartition;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Starts a member's partitions of event topics where the database says, and saves how far they have got. Kafka's
  * offsets only say what some member has read. The polling thread calls it, and waits only in a last round.
  */
 final class Positions {
-    private static final Logger log = LoggerFactory.getLogger(Positions.class);
+    private static final Logger log = Loggers.named("Positions");
     private static final Duration ROUND = Duration.ofSeconds(1);
     private static final Duration REMINDER = Duration.ofMinutes(1);
 
@@ -285,7 +284,7 @@ final class Positions {
             return;
         }
         if (row < rise.to() || (row < rise.from() && !result.inserted().contains(track.name()))) {
-            track.hold(Track.RESTORED);
+            track.hold(Position.RESTORED);
             return;
         }
         track.confirm(row);
@@ -309,7 +308,7 @@ final class Positions {
     }
 
     private void start(Track track) {
-        Logs.Log found = track.log();
+        PartitionOffsets found = track.offsets();
         long committed = track.mark() == Mark.STALE ? NONE : track.committed();
         long offset = !properties.continueOnLoss() ? track.start(track.row).offset()
                 : committed == NONE ? found.start() : committed;

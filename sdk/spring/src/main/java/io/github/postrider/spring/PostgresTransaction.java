@@ -1,5 +1,6 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.Delivery.InboxRow;
 import java.lang.reflect.Method;
 import java.sql.SQLException;
 import java.util.Objects;
@@ -26,12 +27,12 @@ record PostgresTransaction(Sql sql) {
     }
 
     /** This can miss an end, so only isIntact proves that there was none. */
-    boolean hasEnded(InboxTable.Inserted row) throws SQLException {
+    boolean hasEnded(InboxRow row) throws SQLException {
         return "off".equals(row.flagBefore()) && "off".equals(flag());
     }
 
     /** Reports whether the row has been committed, or will be by a COMMIT. */
-    boolean isIntact(InboxTable.Inserted row) throws SQLException {
+    boolean isIntact(InboxRow row) throws SQLException {
         if ("off".equals(row.flagBefore()) && "on".equals(flag()) && "OPEN".equals(ask(STATE))) {
             return true;
         }

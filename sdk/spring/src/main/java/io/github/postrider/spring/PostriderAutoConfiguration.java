@@ -45,7 +45,7 @@ public final class PostriderAutoConfiguration {
 
     @Bean
     Groups postriderGroups(PostriderProperties properties, Json json, ConfigurableListableBeanFactory beans) {
-        return new Groups(properties, json, beans);
+        return new Groups(properties.groups(), json, beans);
     }
 
     @Bean

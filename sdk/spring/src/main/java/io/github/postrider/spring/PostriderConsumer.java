@@ -44,8 +44,6 @@ public final class PostriderConsumer implements SmartLifecycle {
     /** Offsets that Kafka deleted before the group read them. They may have held only markers and aborted records. */
     public record Deleted(String topic, int partition, long firstOffset, long lastOffset) {}
 
-    static final String NO_KAFKA = "the service has no Kafka consumer factory; "
-            + "add spring-kafka on Boot 3, or spring-boot-starter-kafka on Boot 4";
     private static final Logger log = LoggerFactory.getLogger(PostriderConsumer.class);
 
     private final Groups groups;
@@ -122,13 +120,14 @@ public final class PostriderConsumer implements SmartLifecycle {
                 + "set postrider.group and postrider.topics, or name a group in their @PostriderHandler");
         Assert.state(settings.isTopLevel() || !handlers.types().isEmpty(), () -> "the group " + settings.group()
                 + " has no handler; name it in a @PostriderHandler, or remove " + settings.prefix() + "*");
-        Assert.state(Libraries.KAFKA, "postrider.group is set, but " + NO_KAFKA);
+        Assert.state(Libraries.KAFKA, "postrider.group is set, but " + Libraries.NO_KAFKA);
         OtherListeners.requireApart(context, settings);
         int concurrency = Objects.requireNonNullElseGet(settings.concurrency(),
                 () -> listenerProperty("concurrency", Integer.class, 1));
         Assert.state(concurrency > 0, "spring.kafka.listener.concurrency must be at least 1");
+        List<Outbox> outboxes = context.getBeanProvider(Outbox.class).stream().toList();
         var inbox = new Inbox(settings, dataSource, TransactionManagers.of(dataSource, context), handlers,
-                context.getBeanProvider(Outbox.class).stream().toList());
+                database -> outboxes.forEach(outbox -> outbox.describe(dataSource, database)));
         var kafka = KafkaSettings.of(context, settings);
         handlers.useKeys(settings.keyFile());
         Metrics own = metrics.computeIfAbsent(settings.group(),

@@ -2,6 +2,10 @@ package io.github.postrider.spring;
 
 import static java.time.temporal.ChronoUnit.SECONDS;
 
+import io.github.postrider.spring.GroupSettings.OnFailure;
+import io.github.postrider.spring.GroupSettings.Start;
+import io.github.postrider.spring.Schema.InitializeSchema;
+import io.github.postrider.spring.Schema.PayloadType;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -55,15 +59,6 @@ record PostriderProperties(
         @DefaultValue("embedded") InitializeSchema initializeSchema,
         @DefaultValue("json") PayloadType payloadType,
         Integer jackson) {
-
-    enum OnFailure { DEAD_LETTER, SKIP, HOLD }
-
-    enum Start { EARLIEST, LATEST }
-
-    enum InitializeSchema { EMBEDDED, ALWAYS, NEVER }
-
-    enum PayloadType { JSON, BYTES }
-
     /** What is null comes from the top level. The settings that can pass over events never do. */
     record Further(
             @DefaultValue Set<String> topics,

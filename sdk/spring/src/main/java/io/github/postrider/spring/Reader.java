@@ -27,14 +27,16 @@ final class Reader {
     private static final Identity UNKNOWN = new Identity("", "", "");
 
     private final Json json;
+    private final Shapes shapes;
     private final Wrappers wrappers;
     // These two are null if the service has none.
     private final EventDecoder decoder;
     private final Keys keys;
     private final Boolean hasColumns; // It is null unless the service has said.
 
-    Reader(Json json, EventDecoder decoder, Keys keys, Boolean hasColumns) {
-        this.json = json;
+    Reader(Shapes shapes, EventDecoder decoder, Keys keys, Boolean hasColumns) {
+        this.json = shapes.json;
+        this.shapes = shapes;
         this.wrappers = new Wrappers(json);
         this.decoder = decoder;
         this.keys = keys;
@@ -118,7 +120,7 @@ final class Reader {
                     "the value has a schema id but no JSON; it is probably Avro, so declare an EventDecoder bean");
         }
         value = value == null ? null
-                : wrappers.unwrap(Wrappers.withoutFrame(value), json.layout(type, null), hasColumns);
+                : wrappers.unwrap(Wrappers.withoutFrame(value), shapes.of(type, null), hasColumns);
         if (Wrappers.isNull(value)) {
             return new Payload(null, false);
         }
@@ -143,9 +145,9 @@ final class Reader {
     }
 
     private Object parse(byte[] value, Type type, boolean framed, boolean isSecret) {
-        Layout layout = json.layout(type, null);
+        Layout layout = shapes.of(type, null);
         Object tree = layout.kind() == Layout.Kind.ANY ? null : json.tree(value);
-        var inspection = new Inspection(json, framed);
+        var inspection = new Inspection(shapes, framed);
         inspection.visit(type, tree, "payload", true);
         try {
             return json.require().read(value, type, inspection.allowsAbsent());
@@ -209,7 +211,7 @@ final class Reader {
         if (value == null || !isStructured(delivery)) {
             return value;
         }
-        Layout layout = json.layout(type, null);
+        Layout layout = shapes.of(type, null);
         // With an id in a header and no mark of the relay's, the CloudEvent itself is what somebody wrote.
         boolean isPayload = !delivery.hasHeader("postrider_wrapped")
                 && delivery.header("event_id", "id", "ce_id") != null;

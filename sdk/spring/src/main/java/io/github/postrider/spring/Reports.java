@@ -20,8 +20,6 @@ import org.apache.kafka.common.TopicPartition;
 /** Says what a partition waits for: in its offset's metadata, for the commands and the console, and in the status. */
 final class Reports {
     static final int METADATA_BYTES = 1024;
-    static final long REPORT_AFTER = Duration.ofSeconds(10).toNanos();
-    static final long OVERDUE_AFTER = Duration.ofSeconds(30).toNanos();
     /** A replay waits for the group's members, so they must not wait for it. */
     static final String AWAITS_ORIGINAL = ",\"awaits_original\":true";
     // A backlog is reported before a reader can take its offset for that of a consumer that hangs.
@@ -45,7 +43,7 @@ final class Reports {
     /** Anyone who may describe the group can read this, so it holds no key, payload or error text. */
     static String metadata(String deadTopic, String fields, Snapshot snapshot) {
         List<Blocker> waiting = snapshot.blockers().stream()
-                .filter(it -> isReported(it.delivery(), it.waited())).toList();
+                .filter(it -> Partition.isReported(it.delivery(), it.waited())).toList();
         if (waiting.isEmpty() && snapshot.stillFor() < STANDING_AFTER) {
             return plain(deadTopic, fields);
         }
@@ -70,15 +68,11 @@ final class Reports {
         }
     }
 
-    static boolean isReported(Delivery delivery, long waited) {
-        return waited >= REPORT_AFTER && !delivery.waitsFor.equals("behind");
-    }
-
     static List<Wait> waits(Map<TopicPartition, Snapshot> snapshots) {
         var waits = new ArrayList<Wait>();
         snapshots.forEach((place, snapshot) -> snapshot.blockers().forEach(blocker -> {
             Delivery it = blocker.delivery();
-            String reason = blocker.runningFor() <= REPORT_AFTER ? it.lastFailure
+            String reason = blocker.runningFor() <= Partition.REPORT_AFTER ? it.lastFailure
                     : "its handler has run for " + Duration.ofNanos(blocker.runningFor()).toSeconds() + " s";
             if (reason != null) {
                 waits.add(new Wait(place.topic(), place.partition(), it.record.offset(), it.id, it.attempts, reason));
@@ -99,7 +93,7 @@ final class Reports {
                 + text("origin", delivery.replayed ? delivery.originTopic : null)
                 + (delivery.firstFailure == null ? "" : text("next", next) + ",\"attempts\":" + delivery.attempts)
                 + (blocker.behind() > 0 ? ",\"behind\":" + blocker.behind() : "")
-                + (blocker.waited() >= OVERDUE_AFTER ? ",\"overdue\":true" : "") + "}";
+                + (blocker.waited() >= Partition.OVERDUE_AFTER ? ",\"overdue\":true" : "") + "}";
     }
 
     private static String text(String name, Object value) {

@@ -2,8 +2,6 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.github.postrider.spring.PostriderProperties.InitializeSchema;
-import io.github.postrider.spring.PostriderProperties.PayloadType;
 import java.io.IOException;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -12,7 +10,6 @@ import java.util.Locale;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
-import org.slf4j.LoggerFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.core.io.ClassPathResource;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -25,6 +22,10 @@ import org.springframework.util.Assert;
  */
 record Schema(DataSource dataSource, InitializeSchema when, String schema, PayloadType payloadType)
         implements SmartInitializingSingleton {
+    enum InitializeSchema { EMBEDDED, ALWAYS, NEVER }
+
+    enum PayloadType { JSON, BYTES }
+
     private record Part(String file, List<String> tables) {}
 
     // This is the lock of `postrider schema apply`. IF NOT EXISTS can fail when replicas start together.
@@ -45,7 +46,7 @@ record Schema(DataSource dataSource, InitializeSchema when, String schema, Paylo
             if (when == InitializeSchema.ALWAYS || e instanceof IOException) {
                 throw new IllegalStateException("cannot create the outbox and inbox tables", e);
             }
-            LoggerFactory.getLogger(Schema.class).debug("the database is down, and so not an embedded one", e);
+            Loggers.named("Schema").debug("the database is down, and so not an embedded one", e);
         }
     }
 
@@ -102,7 +103,8 @@ record Schema(DataSource dataSource, InitializeSchema when, String schema, Paylo
 
     /** Only a semicolon at the end of a line ends a statement, because comments contain others. */
     private List<String> statements(String file) throws IOException {
-        String text = new ClassPathResource("schema/" + file, Schema.class).getContentAsString(UTF_8);
+        String text = new ClassPathResource("/io/github/postrider/spring/schema/" + file, Schema.class)
+                .getContentAsString(UTF_8);
         if (payloadType == PayloadType.JSON) { // Only PostgreSQL has bytea, which would misread a string's backslashes.
             text = text.replaceFirst("(?m)^(    payload +)BYTEA,", "$1JSON,");
         }

@@ -68,7 +68,7 @@ final class ServerWatch {
             stopped = verdict == Verdict.STOP;
             requireRunning();
             if (verdict == Verdict.GO_BACK) {
-                goBack.accept(!sameServer ? MOVED : sameTable ? Track.RESTORED : "inbox_watermarks was rebuilt");
+                goBack.accept(!sameServer ? MOVED : sameTable ? Position.RESTORED : "inbox_watermarks was rebuilt");
             }
         }
         known = sameServer ? known : server;

@@ -2,9 +2,9 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.github.postrider.spring.Inbox.Outcome;
+import io.github.postrider.spring.Attempt.Outcome;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Parked.Standing;
-import io.github.postrider.spring.PostriderProperties.OnFailure;
 import io.github.postrider.spring.TableEvents.Row;
 import java.sql.SQLException;
 import java.sql.Savepoint;
@@ -28,11 +28,12 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
         var properties = new GroupSettings(handlers.settings.prefix(), group, Set.of("test"), false, Set.of(),
                 OnFailure.HOLD, Duration.ZERO, Duration.ZERO, false, null, null, 1, null, null,
                 handlers.settings.schema());
-        var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers, List.of());
+        var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers, it -> {});
+        var attempt = new Attempt(inbox, delivery);
         try {
-            return context.getBean(Tracing.class).continuing(delivery, group, () ->
+            return delivery.traced(context.getBean(Tracing.class), group, () ->
                     DatabaseTransaction.find(dataSource).isPresent()
-                            ? inSavepoint(inbox, delivery) : inbox.apply(delivery) == Outcome.APPLIED);
+                            ? inSavepoint(attempt) : attempt.apply() == Outcome.APPLIED);
         } catch (Failure failure) {
             if (failure.getMessage().equals(Failure.HANDLER_FAILED)) {
                 ReflectionUtils.rethrowRuntimeException(failure.getCause());
@@ -41,7 +42,7 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
         }
     }
 
-    private boolean inSavepoint(Inbox inbox, Delivery delivery) {
+    private boolean inSavepoint(Attempt attempt) {
         var transaction = DatabaseTransaction.require(dataSource);
         // An earlier exception that the test expected may have marked its transaction, and JPA cannot undo that.
         boolean wasMarked = transaction.isRollbackOnly();
@@ -51,15 +52,15 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
                     : sql.texts("SELECT current_setting(name) FROM unnest(ARRAY['search_path', 'role']) AS name");
             Savepoint savepoint = transaction.connection().setSavepoint();
             try {
-                if (inbox.claim(transaction, delivery, Standing.FREE) != Outcome.APPLIED) {
+                if (attempt.claim(transaction,  Standing.FREE) != Outcome.APPLIED) {
                     transaction.connection().rollback(savepoint); // A duplicate leaves its flag.
                     return false;
                 }
-                inbox.handle(transaction, delivery);
+                attempt.handle(transaction);
                 if (!wasMarked) {
-                    Inbox.requireUnmarked(transaction);
+                    Attempt.requireUnmarked(transaction);
                 }
-                inbox.prove(transaction, List.of(delivery));
+                attempt.prove(transaction, List.of(attempt.delivery()));
                 if (settings != null) { // A handler's SET LOCAL would last until the end of the test.
                     sql.texts("SELECT set_config('search_path', ?, true), set_config('role', ?, true)",
                             settings.toArray());

@@ -27,11 +27,10 @@ import org.apache.kafka.common.errors.PolicyViolationException;
 import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /** Creates missing topics. It looks first, so topics that exist need no Create ACL. */
 record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
-    private static final Logger log = LoggerFactory.getLogger(Topics.class);
+    private static final Logger log = Loggers.named("Topics");
     /** A dead letter is larger than its original, but hosted clusters cap the size, so these are tried in turn. */
     private static final List<Map<String, String>> DEAD_LETTER_CONFIGS = List.of(
             Map.of("cleanup.policy", "delete", "max.message.bytes", "16777216"),

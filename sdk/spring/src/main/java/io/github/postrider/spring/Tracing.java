@@ -3,6 +3,7 @@ package io.github.postrider.spring;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.util.function.SingletonSupplier;
 
@@ -51,17 +52,16 @@ final class Tracing {
     }
 
     /** Micrometer is preferred here, because it also puts the ids into the log. */
-    <T> T continuing(Delivery delivery, String group, Supplier<T> attempt) {
+    <T> T continuing(String group, String topic, String id, UnaryOperator<String> header, Supplier<T> attempt) {
         Library library = micrometer.obtain().orElse(openTelemetry);
         if (library == null) {
             return attempt.get();
         }
-        String topic = delivery.record.topic();
         Span span = library.begin("process " + topic,
                 Map.of("messaging.system", "kafka", "messaging.operation.name", "process",
                         "messaging.operation.type", "process", "messaging.destination.name", topic,
-                        "messaging.consumer.group.name", group, "messaging.message.id", delivery.id),
-                delivery.header("traceparent"), delivery.header("tracestate"));
+                        "messaging.consumer.group.name", group, "messaging.message.id", id),
+                header.apply("traceparent"), header.apply("tracestate"));
         String errorType = null;
         try {
             return attempt.get();

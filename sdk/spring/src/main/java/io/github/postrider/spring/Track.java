@@ -3,7 +3,6 @@ package io.github.postrider.spring;
 import static io.github.postrider.spring.Position.NONE;
 
 import io.github.postrider.spring.Failure.Kind;
-import io.github.postrider.spring.Logs.Log;
 import io.github.postrider.spring.Position.Mark;
 import io.github.postrider.spring.Position.Row;
 import io.github.postrider.spring.Position.Start;
@@ -15,13 +14,12 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicLong;
 import org.apache.kafka.common.TopicPartition;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * One start of an event topic's partition, and what has been saved since. The polling thread moves it on. Any thread
  * may hold it, after which its records reach no handler, and another start takes its place.
  */
-final class Track {
+final class Track implements AssignmentState {
     enum Stage {
         /** It waits for Kafka's answers, and then for its row. */
         STARTING,
@@ -30,8 +28,7 @@ final class Track {
         RUNNING
     }
 
-    static final String RESTORED = "the database has lost the partition's saved position, as after a restore";
-    private static final Logger logger = LoggerFactory.getLogger(Track.class);
+    private static final Logger logger = Loggers.named("Track");
     private static final Duration CONFIRMED_FOR = Duration.ofSeconds(2);
 
     final TopicPartition partition;
@@ -40,7 +37,7 @@ final class Track {
     Stage stage = Stage.STARTING;
     /** When it reached its stage. */
     long since = System.nanoTime();
-    CompletableFuture<Log> asked;
+    CompletableFuture<PartitionOffsets> asked;
     /** The offset that may be committed, and the id of the topic that it belongs to, or null before the first start. */
     long saved = NONE;
     String topicId;
@@ -48,10 +45,8 @@ final class Track {
     Deleted gap;
     /** The row's value when it was last read. It stays NONE if no positions are kept. */
     volatile long row = NONE;
-    /** Whether the previous owner may have died in a handler. */
     volatile boolean suspect;
-    /** How many handlers have returned since this start. */
-    final AtomicLong handled = new AtomicLong();
+    private final AtomicLong handled = new AtomicLong();
     final boolean isFirst;
     private volatile long confirmed;
     private volatile String hold;
@@ -72,24 +67,24 @@ final class Track {
         isFirst = false;
     }
 
-    Log log() {
+    PartitionOffsets offsets() {
         return asked.join();
     }
 
     Row name() {
-        return Row.of(partition.topic(), log().topicId(), partition.partition());
+        return Row.of(partition.topic(), offsets().topicId(), partition.partition());
     }
 
     long committed() {
-        return log().committed() == null ? NONE : log().committed().offset();
+        return offsets().committed() == null ? NONE : offsets().committed().offset();
     }
 
     Mark mark() {
-        if (topicId != null && !topicId.equals(log().topicId())) {
+        if (topicId != null && !topicId.equals(offsets().topicId())) {
             return Mark.STALE; // This member has committed it, perhaps without room for a mark.
         }
         return committed() == NONE ? Mark.UNMARKED
-                : Mark.of(log().committed().metadata(), committed(), log().topicId());
+                : Mark.of(offsets().committed().metadata(), committed(), offsets().topicId());
     }
 
     Start start(long value) {
@@ -98,15 +93,15 @@ final class Track {
 
     /** The time of the database's first position matters only if the row is missing. */
     Start start(long value, long kept) {
-        long owned = committed() == NONE ? 0 : Position.assigned(log().committed().metadata());
-        return Start.of(committed(), mark(), value, Position.isMissed(kept, owned), log().start(), log().end());
+        long owned = committed() == NONE ? 0 : Position.assigned(offsets().committed().metadata());
+        return Start.of(committed(), mark(), value, Position.isMissed(kept, owned), offsets().start(), offsets().end());
     }
 
     /** Names what this database will never get, before the start changes the row that shows it. */
     void warnOfLosses(Map<Row, Long> rows) {
         Row name = name();
         long value = rows.getOrDefault(name, NONE);
-        if (Start.skips(committed(), mark(), value, log().end())) {
+        if (Start.skips(committed(), mark(), value, offsets().end())) {
             logger.warn("the group's offset in {} was moved, so this database will never get the offsets {} to {}, "
                     + "unless a member without positions has applied them", partition, value, committed() - 1);
         }
@@ -123,16 +118,31 @@ final class Track {
         confirmed = System.nanoTime();
     }
 
-    /** Whether the rounds are late. A pool can hide an outage, by keeping both them and a handler waiting. */
-    boolean isInDoubt() {
+    @Override
+    public boolean isInherited(long offset) {
+        return offset < offsets().end();
+    }
+
+    @Override
+    public boolean isSuspect() {
+        return suspect;
+    }
+
+    @Override
+    public AtomicLong handled() {
+        return handled;
+    }
+
+    @Override
+    public boolean isInDoubt() {
         return row != NONE && System.nanoTime() - confirmed > CONFIRMED_FOR.toNanos();
     }
 
-    /** Does for a worker what the next round would do. */
-    Void verify(PositionTable table) throws SQLException {
+    @Override
+    public Void verify(PositionTable table) throws SQLException {
         long known = row;
         if (table.read().getOrDefault(name(), known) < known) {
-            hold(RESTORED);
+            hold(Position.RESTORED);
         }
         confirmed = System.nanoTime();
         return null;
@@ -146,7 +156,8 @@ final class Track {
         return hold != null;
     }
 
-    void requireUnheld() {
+    @Override
+    public void requireUnheld() {
         if (isHeld()) {
             throw new Failure(Kind.UNREACHABLE, "its partition waits to start again: " + hold);
         }

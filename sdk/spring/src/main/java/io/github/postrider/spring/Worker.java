@@ -1,13 +1,12 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.Attempt.Outcome;
 import io.github.postrider.spring.Delivery.Step;
 import io.github.postrider.spring.Failure.Kind;
-import io.github.postrider.spring.Inbox.Outcome;
-import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import java.util.List;
 import java.util.Objects;
 import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 import org.slf4j.event.Level;
 import org.slf4j.spi.LoggingEventBuilder;
 import org.springframework.context.ApplicationEventPublisher;
@@ -15,7 +14,7 @@ import org.springframework.context.ApplicationEventPublisher;
 /** Takes records from the backlog, runs one step of each, and reports its outcome. Several threads run one instance. */
 record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Batches batches, Tracing tracing,
         Metrics metrics, ApplicationEventPublisher events, Shares shares) implements Runnable {
-    private static final Logger log = LoggerFactory.getLogger(Worker.class);
+    private static final Logger log = Loggers.named("Worker");
     private static final Failure OWN_FAULT = new Failure(Kind.UNAVAILABLE, "its failure could not be handled");
 
     @Override
@@ -87,18 +86,18 @@ record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Batches ba
     /** Returns null if the record is finished. */
     private Failure step(Delivery delivery) {
         long began = System.nanoTime();
+        var attempt = new Attempt(inbox, delivery);
         try {
             if (delivery.step == Step.PARK) {
                 if (!delivery.superseded) {
-                    inbox.park(delivery);
+                    attempt.park();
                 }
                 announce(delivery, delivery.failure);
                 return null;
             }
             inbox.identify(delivery);
             boolean traced = delivery.id != null && !delivery.isDiscard() && !inbox.isIgnored(delivery);
-            Outcome outcome = traced ? tracing.continuing(delivery, properties.group(), () -> inbox.apply(delivery))
-                    : inbox.apply(delivery);
+            Outcome outcome = traced ? delivery.traced(tracing, properties.group(), attempt::apply) : attempt.apply();
             report(delivery, outcome, System.nanoTime() - began);
             return null;
         } catch (Failure failure) {
@@ -156,7 +155,7 @@ record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Batches ba
         }
         // Until there is a dead letter, only this has the message. It can quote the payload, so the user must ask.
         if (log.isDebugEnabled()) {
-            about(delivery, Level.DEBUG, cause).log("{}: {}", delivery, Delivery.printable(delivery.reason(failure)));
+            about(delivery, Level.DEBUG, cause).log("{}: {}", delivery, Names.printable(delivery.reason(failure)));
         }
     }
 

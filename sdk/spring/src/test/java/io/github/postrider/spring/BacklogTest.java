@@ -5,8 +5,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.postrider.spring.Delivery.Step;
 import io.github.postrider.spring.Failure.Kind;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.PostriderConsumer.Wait;
-import io.github.postrider.spring.PostriderProperties.OnFailure;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;

@@ -4,7 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.catchThrowable;
 
-import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Service.Stack;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
@@ -87,7 +87,7 @@ class BatchTest {
         apply("a1");
         apply("b1", "a1", "b2");
         apply("c1", "c1");
-        worker.inbox().park(delivery("Scripted", "p1"));
+        new Attempt(worker.inbox(), delivery("Scripted", "p1")).park();
         add("Scripted", "d1", "p2", "d2");
         add("Unknown", "u1");
         apply("d3");
@@ -291,7 +291,7 @@ class BatchTest {
         Handlers handlers = service.bean(Groups.class).topLevel();
         Tracing tracing = service.bean(Tracing.class);
         var inbox = new Inbox(settings, dataSource, TransactionManagers.of(dataSource, service.context()), handlers,
-                List.of(service.outbox()));
+                database -> service.outbox().describe(dataSource, database));
         backlog = new Backlog(new Policy(settings, () -> 0), 1, () -> {}, () -> 0);
         worker = new Worker(settings, backlog, inbox, new Batches(settings, inbox, handlers, tracing), tracing,
                 new Metrics(), service.context(), null);

@@ -2,8 +2,8 @@ package io.github.postrider.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.PostriderConsumer.Deleted;
-import io.github.postrider.spring.PostriderProperties.OnFailure;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
 import java.time.Duration;

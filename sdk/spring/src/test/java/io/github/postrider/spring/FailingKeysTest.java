@@ -54,7 +54,7 @@ class FailingKeysTest extends OnKafka {
 
     @AfterEach
     void restoreLogging() {
-        LOGGING.setLogLevel(Worker.class.getName(), null);
+        LOGGING.setLogLevel("io.github.postrider.spring.Worker", null);
     }
 
     /** The records have the headers that a relay gives them. */
@@ -64,7 +64,7 @@ class FailingKeysTest extends OnKafka {
         start(List.of());
         service.bean(Script.class).action = event -> applied.add((String) event.payload());
         // The captured log would count as heap.
-        LOGGING.setLogLevel(Worker.class.getName(), LogLevel.ERROR);
+        LOGGING.setLogLevel("io.github.postrider.spring.Worker", LogLevel.ERROR);
         long before = heap();
         try (var producer = new KafkaProducer<>(Map.<String, Object>of("bootstrap.servers", brokers,
                 "max.in.flight.requests.per.connection", 1), new StringSerializer(), new StringSerializer())) {

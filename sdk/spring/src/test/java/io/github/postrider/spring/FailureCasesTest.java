@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.jayway.jsonpath.DocumentContext;
 import com.jayway.jsonpath.JsonPath;
 import io.github.postrider.spring.Failure.Kind;
-import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.Tag;
 import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
@@ -111,7 +111,7 @@ class FailureCasesTest {
                 Map.entry("remembered_parked_keys", Parked.MAX_KEYS),
                 Map.entry("parked_keys_reload_seconds", Parked.RELOAD_AFTER.toSeconds()),
                 Map.entry("offset_metadata_bytes", Reports.METADATA_BYTES),
-                Map.entry("report_after_seconds", Duration.ofNanos(Reports.REPORT_AFTER).toSeconds()),
+                Map.entry("report_after_seconds", Duration.ofNanos(Partition.REPORT_AFTER).toSeconds()),
                 Map.entry("replay_check_milliseconds", ReplayWatch.CHECK.toMillis()),
                 Map.entry("replay_grace_seconds", ReplayWatch.GRACE.toSeconds()),
                 Map.entry("replay_timeout_seconds", ReplayWatch.TIMEOUT.toSeconds())

@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import com.jayway.jsonpath.JsonPath;
-import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
 import io.github.postrider.spring.test.TestEvents;
@@ -163,10 +163,10 @@ class FollowUpsTest {
         DataSource dataSource = service.bean(DataSource.class);
         var inbox = new Inbox(Service.properties(OnFailure.DEAD_LETTER), dataSource,
                 TransactionManagers.of(dataSource, service.context()),
-                service.bean(Groups.class).topLevel(), List.of());
+                service.bean(Groups.class).topLevel(), database -> {});
         Delivery cause = Service.delivery("e1", "Scripted", "{}");
         inbox.identify(cause);
-        inbox.apply(cause);
+        new Attempt(inbox, cause).apply();
     }
 
     private static byte[] bytes(Object text) {

@@ -3,8 +3,8 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.github.postrider.spring.Inbox.Outcome;
-import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.Attempt.Outcome;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
 import io.github.postrider.spring.test.TestEvents;
@@ -162,6 +162,7 @@ class HandlerTransactionTest {
                 handlers.settings.schema());
         DataSource dataSource = service.bean(DataSource.class);
         var manager = TransactionManagers.of(dataSource, service.context());
-        return new Inbox(settings, dataSource, manager, handlers, List.of()).apply(Service.delivery(id, type, payload));
+        var inbox = new Inbox(settings, dataSource, manager, handlers, database -> {});
+        return new Attempt(inbox, Service.delivery(id, type, payload)).apply();
     }
 }

@@ -6,9 +6,9 @@ import static org.assertj.core.api.Assertions.catchThrowable;
 import static org.assertj.core.api.Assertions.catchThrowableOfType;
 import static org.awaitility.Awaitility.await;
 
+import io.github.postrider.spring.Attempt.Outcome;
 import io.github.postrider.spring.Failure.Kind;
-import io.github.postrider.spring.Inbox.Outcome;
-import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Service.Stack;
 import java.sql.SQLException;
 import java.time.Duration;
@@ -260,7 +260,8 @@ class InboxTest {
         };
         Delivery old = Service.delivery("old", "Scripted", "{}");
         old.record.headers().add("postrider_origin_time", Instant.now().minusSeconds(3600).toString().getBytes(UTF_8));
-        List.of(event, old, Service.delivery("new", "Scripted", "{}")).forEach(inbox::apply);
+        List.of(event, old, Service.delivery("new", "Scripted", "{}"))
+                .forEach(it -> new Attempt(inbox, it).apply());
         assertThat(seen).containsExactly(1, 2, 3);
     }
 
@@ -275,7 +276,7 @@ class InboxTest {
         var seen = new ArrayList<String>();
         service.bean(Service.Script.class).action =
                 it -> seen.add(service.jdbc().queryForObject(setting, String.class));
-        inbox.park(keyed("events", "e2", "b", 2));
+        new Attempt(inbox, keyed("events", "e2", "b", 2)).park();
         List<Delivery> held = List.of(event, keyed("group.replay", "e2", "b", 2));
         try (var frozen = service.database().jdbc().getDataSource().getConnection()) {
             frozen.setAutoCommit(false);
@@ -283,7 +284,7 @@ class InboxTest {
             sql.update("INSERT INTO inbox_events (consumer_group, event_id) VALUES ('group', 'e1')");
             sql.update("DELETE FROM inbox_parked WHERE consumer_group = 'group' AND event_id = 'e2'");
             for (Delivery delivery : held) {
-                Failure failure = catchThrowableOfType(Failure.class, () -> inbox.apply(delivery));
+                Failure failure = catchThrowableOfType(Failure.class, () -> new Attempt(inbox, delivery).apply());
                 assertThat(failure).hasMessage("another member's open transaction holds its inbox row");
                 assertThat(failure.kind).isEqualTo(Kind.UNAVAILABLE);
                 assertThat(failure.isOutage()).isFalse();
@@ -322,8 +323,8 @@ class InboxTest {
         String good = "{\"account_id\":\"ada\",\"points\":1,\"added_later\":true}";
         for (String payload : List.of("", "null", "[]", "hush", good + good, good.replace("1", "1.5"),
                 good.replace("1", "0"))) {
-            Failure failure =
-                    catchThrowableOfType(Failure.class, () -> inbox.apply(Service.delivery("e1", "Earned", payload)));
+            Failure failure = catchThrowableOfType(Failure.class,
+                    new Attempt(inbox, Service.delivery("e1", "Earned", payload))::apply);
             assertThat(failure.kind).as(payload).isEqualTo(Kind.UNDECODABLE);
             assertThat(failure.redacted(true)).doesNotContain("hush");
         }
@@ -337,20 +338,21 @@ class InboxTest {
         use(stack);
         service.bean(Service.Script.class).action = it -> effect(it.id());
         assertThat(applies(keyed("events", "e0", "a", 0))).isTrue();
-        inbox.park(keyed("events", "e1", "a", 1));
+        new Attempt(inbox, keyed("events", "e1", "a", 1)).park();
 
-        assertThat(inbox.apply(keyed("events", "e0", "a", 0))).isEqualTo(Outcome.DUPLICATE);
-        assertThat(inbox.apply(keyed("events", "e1", "a", 1))).isEqualTo(Outcome.PARKED);
+        assertThat(new Attempt(inbox, keyed("events", "e0", "a", 0)).apply()).isEqualTo(Outcome.DUPLICATE);
+        assertThat(new Attempt(inbox, keyed("events", "e1", "a", 1)).apply()).isEqualTo(Outcome.PARKED);
         assertThat(applies(keyed("events", "other", "b", 2))).isTrue();
         for (Delivery later : List.of(keyed("events", "e2", "a", 3), keyed("group.replay", "e2", "a", 3))) {
-            assertThat(catchThrowableOfType(Failure.class, () -> inbox.apply(later)).kind).isEqualTo(Kind.BEHIND);
-            inbox.park(later);
+            assertThat(catchThrowableOfType(Failure.class, new Attempt(inbox, later)::apply).kind)
+                    .isEqualTo(Kind.BEHIND);
+            new Attempt(inbox, later).park();
         }
 
         assertThat(applies(keyed("group.replay", "e1", "a", 1))).isTrue();
         assertThat(applies(keyed("group.replay", "e2", "a", 3))).isTrue();
         // An older member leaves the row of an event that it has applied.
-        inbox.park(keyed("events", "e2", "a", 3));
+        new Attempt(inbox, keyed("events", "e2", "a", 3)).park();
         assertThat(applies(keyed("events", "e3", "a", 4))).isTrue();
         assertThat(service.committed("SELECT event_id FROM inbox_parked")).isEmpty();
         assertThat(effects()).containsExactlyInAnyOrder("e0", "other", "e1", "e2", "e3");
@@ -362,8 +364,8 @@ class InboxTest {
     void replaysFollowTheOrderOfParkingAndNotOfOffsets(Database database) {
         use(new Stack(database, false, true));
         service.bean(Service.Script.class).action = it -> {};
-        inbox.park(keyed("events", "e1", "a", 5));
-        inbox.park(keyed("events", "e2", "a", 0));
+        new Attempt(inbox, keyed("events", "e1", "a", 5)).park();
+        new Attempt(inbox, keyed("events", "e2", "a", 0)).park();
         assertThat(catchThrowable(() -> applies(keyed("group.replay", "e2", "a", 0)))).hasMessageContaining("parked");
         assertThat(applies(keyed("group.replay", "e1", "a", 5))).isTrue();
         assertThat(applies(keyed("group.replay", "e2", "a", 0))).isTrue();
@@ -385,11 +387,11 @@ class InboxTest {
         DataSource dataSource = service.bean(DataSource.class);
         var manager = TransactionManagers.of(dataSource, service.context());
         inbox = new Inbox(Service.properties(OnFailure.DEAD_LETTER), dataSource, manager,
-                service.bean(Groups.class).topLevel(), List.of(outbox));
+                service.bean(Groups.class).topLevel(), database -> outbox.describe(dataSource, database));
     }
 
     private boolean applies(Delivery delivery) {
-        return inbox.apply(delivery) == Outcome.APPLIED;
+        return new Attempt(inbox, delivery).apply() == Outcome.APPLIED;
     }
 
     private boolean apply(Runnable handler) {

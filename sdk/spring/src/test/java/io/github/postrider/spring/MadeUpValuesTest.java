@@ -179,7 +179,7 @@ class MadeUpValuesTest {
     }
 
     private static Object read(ConfigurableApplicationContext service, Class<?> type, String value) throws Exception {
-        return new Reader(service.getBean(Json.class), null, null, null)
+        return new Reader(new Shapes(service.getBean(Json.class)), null, null, null)
                 .read(Service.delivery("e1", "T", value.replace('\'', '"')), type).value();
     }
 }

@@ -4,8 +4,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.github.postrider.spring.PostriderProperties.InitializeSchema;
-import io.github.postrider.spring.PostriderProperties.PayloadType;
+import io.github.postrider.spring.Schema.InitializeSchema;
+import io.github.postrider.spring.Schema.PayloadType;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
 import io.github.postrider.spring.test.TestEvents;

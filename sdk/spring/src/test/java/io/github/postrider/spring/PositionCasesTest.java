@@ -4,10 +4,10 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.jayway.jsonpath.JsonPath;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Position.Mark;
 import io.github.postrider.spring.Position.Row;
 import io.github.postrider.spring.Position.Start;
-import io.github.postrider.spring.PostriderProperties.OnFailure;
 import io.github.postrider.spring.ServerWatch.Rows;
 import io.github.postrider.spring.ServerWatch.Verdict;
 import java.io.File;

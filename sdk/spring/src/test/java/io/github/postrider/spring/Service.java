@@ -2,7 +2,7 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.github.postrider.spring.PostriderProperties.OnFailure;
+import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Servers.Scratch;
 import java.time.Duration;
 import java.util.ArrayList;

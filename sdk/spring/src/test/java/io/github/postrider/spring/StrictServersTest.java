@@ -3,8 +3,8 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.alibaba.druid.pool.DruidDataSource;
-import io.github.postrider.spring.PostriderProperties.InitializeSchema;
-import io.github.postrider.spring.PostriderProperties.PayloadType;
+import io.github.postrider.spring.Schema.InitializeSchema;
+import io.github.postrider.spring.Schema.PayloadType;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
 import java.sql.Connection;
