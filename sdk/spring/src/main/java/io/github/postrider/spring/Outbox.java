@@ -1,5 +1,13 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.json.Json;
+import io.github.postrider.spring.internal.base.tracing.Tracing;
+import io.github.postrider.spring.internal.base.transaction.DatabaseTransaction;
+import io.github.postrider.spring.internal.outbox.Cancellation;
+import io.github.postrider.spring.internal.outbox.OutboxInserts;
+import io.github.postrider.spring.internal.outbox.OutboxRow;
+import io.github.postrider.spring.internal.schema.OutboxTable;
 import java.time.ZoneId;
 import java.util.ArrayList;
 import java.util.Collection;

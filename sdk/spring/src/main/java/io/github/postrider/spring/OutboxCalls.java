@@ -1,5 +1,6 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.internal.inbox.HandlerTransaction;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;

@@ -1,5 +1,6 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.internal.schema.OutboxTable;
 import java.time.Instant;
 import java.util.Arrays;
 import java.util.Collections;

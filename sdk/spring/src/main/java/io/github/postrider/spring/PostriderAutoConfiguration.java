@@ -1,5 +1,10 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.internal.base.json.Json;
+import io.github.postrider.spring.internal.base.tracing.Tracing;
+import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
+import io.github.postrider.spring.internal.inbox.Groups;
+import io.github.postrider.spring.internal.schema.Schema;
 import io.github.postrider.spring.test.TestEvents;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.BeanFactory;

@@ -2,6 +2,25 @@ package io.github.postrider.spring;
 
 import static java.util.stream.Collectors.joining;
 
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.GroupSettings;
+import io.github.postrider.spring.internal.base.Libraries;
+import io.github.postrider.spring.internal.base.tracing.Tracing;
+import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
+import io.github.postrider.spring.internal.inbox.Batches;
+import io.github.postrider.spring.internal.inbox.Groups;
+import io.github.postrider.spring.internal.inbox.Handlers;
+import io.github.postrider.spring.internal.inbox.Inbox;
+import io.github.postrider.spring.internal.inbox.Metrics;
+import io.github.postrider.spring.internal.inbox.MicrometerMetrics;
+import io.github.postrider.spring.internal.inbox.Shares;
+import io.github.postrider.spring.internal.inbox.Worker;
+import io.github.postrider.spring.internal.kafka.Admission;
+import io.github.postrider.spring.internal.kafka.Checkpoint;
+import io.github.postrider.spring.internal.kafka.KafkaSettings;
+import io.github.postrider.spring.internal.kafka.Latest;
+import io.github.postrider.spring.internal.kafka.OtherListeners;
+import io.github.postrider.spring.internal.kafka.Poller;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.HashMap;
@@ -50,7 +69,7 @@ public final class PostriderConsumer implements SmartLifecycle {
     private final Tracing tracing;
     private final ApplicationContext context;
     private final Map<String, Metrics> metrics = new HashMap<>();
-    private final Map<String, Joining> joinings = new HashMap<>();
+    private final Map<String, Admission> admissions = new HashMap<>();
     private Duration shutdownTimeout;
     private volatile Map<String, Poller> pollers = Map.of();
     private volatile String whyNotRunning = "it has not been started";
@@ -132,9 +151,9 @@ public final class PostriderConsumer implements SmartLifecycle {
         handlers.useKeys(settings.keyFile());
         Metrics own = metrics.computeIfAbsent(settings.group(),
                 group -> Libraries.MICROMETER ? MicrometerMetrics.of(context, group) : new Metrics());
-        Joining joining = joinings.computeIfAbsent(settings.group(), group -> new Joining(settings));
-        return () -> new Poller(settings, kafka, inbox, new Rounds(dataSource, settings, tracing, inbox.server), own,
-                new Latest(context.getStartupDate()), joining, concurrency,
+        Admission admission = admissions.computeIfAbsent(settings.group(), group -> new Admission(settings));
+        return () -> new Poller(settings, kafka, inbox, new Checkpoint(dataSource, settings, tracing, inbox.server),
+                own, new Latest(context.getStartupDate()), admission, concurrency,
                 backlog -> new Worker(settings, backlog, inbox, new Batches(settings, inbox, handlers, tracing),
                         tracing, own, context, shares));
     }

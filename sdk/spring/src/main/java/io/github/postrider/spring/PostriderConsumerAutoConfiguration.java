@@ -1,5 +1,7 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.internal.base.tracing.Tracing;
+import io.github.postrider.spring.internal.inbox.Groups;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBean;
 import org.springframework.context.ApplicationContext;

@@ -2,10 +2,12 @@ package io.github.postrider.spring;
 
 import static java.time.temporal.ChronoUnit.SECONDS;
 
-import io.github.postrider.spring.GroupSettings.OnFailure;
-import io.github.postrider.spring.GroupSettings.Start;
-import io.github.postrider.spring.Schema.InitializeSchema;
-import io.github.postrider.spring.Schema.PayloadType;
+import io.github.postrider.spring.internal.base.GroupSettings;
+import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupSettings.Start;
+import io.github.postrider.spring.internal.base.InboxSchema;
+import io.github.postrider.spring.internal.schema.Schema.InitializeSchema;
+import io.github.postrider.spring.internal.schema.Schema.PayloadType;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;

@@ -2,6 +2,11 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.json.Json;
+import io.github.postrider.spring.internal.base.transaction.DatabaseTransaction;
+import io.github.postrider.spring.internal.inbox.Groups;
+import io.github.postrider.spring.internal.inbox.Handlers;
 import io.github.postrider.spring.test.TestEvents;
 import io.github.postrider.spring.test.TestEvents.Written;
 import java.io.IOException;

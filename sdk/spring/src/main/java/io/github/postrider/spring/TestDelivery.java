@@ -2,10 +2,21 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.github.postrider.spring.Attempt.Outcome;
-import io.github.postrider.spring.GroupSettings.OnFailure;
-import io.github.postrider.spring.Parked.Standing;
 import io.github.postrider.spring.TableEvents.Row;
+import io.github.postrider.spring.internal.backlog.Delivery;
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.Failure;
+import io.github.postrider.spring.internal.base.GroupSettings;
+import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.Sql;
+import io.github.postrider.spring.internal.base.tracing.Tracing;
+import io.github.postrider.spring.internal.base.transaction.DatabaseTransaction;
+import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
+import io.github.postrider.spring.internal.inbox.Attempt;
+import io.github.postrider.spring.internal.inbox.Attempt.Outcome;
+import io.github.postrider.spring.internal.inbox.Handlers;
+import io.github.postrider.spring.internal.inbox.Inbox;
+import io.github.postrider.spring.internal.inbox.ParkedTable.Standing;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.time.Duration;

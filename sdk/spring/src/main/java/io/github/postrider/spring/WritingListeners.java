@@ -1,6 +1,8 @@
 package io.github.postrider.spring;
 
 import io.github.postrider.spring.OutboxCalls.State;
+import io.github.postrider.spring.internal.base.transaction.DatabaseTransaction;
+import io.github.postrider.spring.internal.inbox.AnnotatedHandlers;
 import java.lang.reflect.Method;
 import java.util.HashMap;
 import java.util.Map;

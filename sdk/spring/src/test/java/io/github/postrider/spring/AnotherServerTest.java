@@ -3,11 +3,13 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
-import io.github.postrider.spring.Schema.InitializeSchema;
-import io.github.postrider.spring.Schema.PayloadType;
 import io.github.postrider.spring.Servers.Scratch;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.schema.Schema;
+import io.github.postrider.spring.internal.schema.Schema.InitializeSchema;
+import io.github.postrider.spring.internal.schema.Schema.PayloadType;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;

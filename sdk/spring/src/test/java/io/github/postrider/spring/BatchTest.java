@@ -4,8 +4,26 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.catchThrowable;
 
-import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Service.Stack;
+import io.github.postrider.spring.internal.backlog.Backlog;
+import io.github.postrider.spring.internal.backlog.Delivery;
+import io.github.postrider.spring.internal.backlog.Policy;
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.Failure;
+import io.github.postrider.spring.internal.base.GroupSettings;
+import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.InboxSchema;
+import io.github.postrider.spring.internal.base.tracing.Tracing;
+import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
+import io.github.postrider.spring.internal.inbox.Attempt;
+import io.github.postrider.spring.internal.inbox.Batches;
+import io.github.postrider.spring.internal.inbox.Groups;
+import io.github.postrider.spring.internal.inbox.Handlers;
+import io.github.postrider.spring.internal.inbox.Inbox;
+import io.github.postrider.spring.internal.inbox.Metrics;
+import io.github.postrider.spring.internal.inbox.ParkedTable;
+import io.github.postrider.spring.internal.inbox.Worker;
+import io.github.postrider.spring.internal.outbox.FollowUps;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.time.Duration;
@@ -223,7 +241,7 @@ class BatchTest {
     void batchesGoOnWithMoreParkedKeysThanAreRemembered(Database database) {
         use(new Stack(database, false, true), id -> assertThat(effects()).isEmpty());
         service.jdbc().update("INSERT INTO inbox_parked (consumer_group, event_id, topic, record_key, "
-                + "kafka_partition, kafka_offset) VALUES " + IntStream.rangeClosed(0, Parked.MAX_KEYS + 1)
+                + "kafka_partition, kafka_offset) VALUES " + IntStream.rangeClosed(0, ParkedTable.MAX_KEYS + 1)
                 .mapToObj(i -> "('group', 'p" + i + "', 'events', 'k" + i + "', 0, 0)")
                 .collect(Collectors.joining(", ")));
         apply("a1", "b1", "1", "k9991");

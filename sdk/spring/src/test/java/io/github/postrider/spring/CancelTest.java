@@ -6,6 +6,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.Sql;
 import io.github.postrider.spring.test.TestEvents;
 import java.time.Instant;
 import java.time.ZoneId;

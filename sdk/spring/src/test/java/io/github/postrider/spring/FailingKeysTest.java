@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.zaxxer.hikari.HikariDataSource;
 import io.github.postrider.spring.Service.Script;
+import io.github.postrider.spring.internal.inbox.Shares;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;

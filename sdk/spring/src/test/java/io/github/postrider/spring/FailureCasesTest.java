@@ -5,8 +5,18 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.jayway.jsonpath.DocumentContext;
 import com.jayway.jsonpath.JsonPath;
-import io.github.postrider.spring.Failure.Kind;
-import io.github.postrider.spring.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.backlog.Delivery;
+import io.github.postrider.spring.internal.backlog.Partition;
+import io.github.postrider.spring.internal.backlog.Policy;
+import io.github.postrider.spring.internal.base.Failure;
+import io.github.postrider.spring.internal.base.Failure.Kind;
+import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.inbox.Metrics;
+import io.github.postrider.spring.internal.inbox.MicrometerMetrics;
+import io.github.postrider.spring.internal.inbox.ParkedTable;
+import io.github.postrider.spring.internal.kafka.DeadLetters;
+import io.github.postrider.spring.internal.kafka.ReplayWatch;
+import io.github.postrider.spring.internal.kafka.Reports;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.Tag;
 import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
@@ -108,8 +118,8 @@ class FailureCasesTest {
                 Map.entry("longest_pause_seconds", Policy.LONGEST_PAUSE.toSeconds()),
                 Map.entry("reason_bytes", DeadLetters.REASON_BYTES),
                 Map.entry("parked_id_bytes", Delivery.PARKED_ID_BYTES),
-                Map.entry("remembered_parked_keys", Parked.MAX_KEYS),
-                Map.entry("parked_keys_reload_seconds", Parked.RELOAD_AFTER.toSeconds()),
+                Map.entry("remembered_parked_keys", ParkedTable.MAX_KEYS),
+                Map.entry("parked_keys_reload_seconds", ParkedTable.RELOAD_AFTER.toSeconds()),
                 Map.entry("offset_metadata_bytes", Reports.METADATA_BYTES),
                 Map.entry("report_after_seconds", Duration.ofNanos(Partition.REPORT_AFTER).toSeconds()),
                 Map.entry("replay_check_milliseconds", ReplayWatch.CHECK.toMillis()),

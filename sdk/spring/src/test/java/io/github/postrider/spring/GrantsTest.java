@@ -3,6 +3,10 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.Failure;
+import io.github.postrider.spring.internal.base.Sql;
+import io.github.postrider.spring.internal.inbox.Grants;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import org.junit.jupiter.params.ParameterizedTest;

@@ -4,8 +4,9 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Service.Script;
+import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.inbox.Groups;
 import io.github.postrider.spring.test.TestEvents;
 import java.io.IOException;
 import java.time.Duration;

@@ -3,10 +3,17 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.github.postrider.spring.Attempt.Outcome;
-import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.GroupSettings;
+import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
+import io.github.postrider.spring.internal.inbox.Attempt;
+import io.github.postrider.spring.internal.inbox.Attempt.Outcome;
+import io.github.postrider.spring.internal.inbox.Groups;
+import io.github.postrider.spring.internal.inbox.Handlers;
+import io.github.postrider.spring.internal.inbox.Inbox;
 import io.github.postrider.spring.test.TestEvents;
 import java.lang.annotation.Retention;
 import java.lang.annotation.RetentionPolicy;
@@ -48,7 +55,7 @@ class HandlerTransactionTest {
     }
 
     @Retryable
-    static class RetryingClass extends Joining {}
+    static class RetryingClass extends Admission {}
 
     static class Managers {
         @Bean
@@ -75,7 +82,7 @@ class HandlerTransactionTest {
         void on(Integer created) {}
     }
 
-    static class Joining {
+    static class Admission {
         @Transactional(transactionManager = "own", isolation = Isolation.SERIALIZABLE)
         @PostriderHandler("Created")
         void on(Integer created) {}
@@ -110,7 +117,7 @@ class HandlerTransactionTest {
     @Test
     void isolationLevelMustBeTheConnections() {
         var stack = new Stack(Database.POSTGRES, false, true);
-        List<Class<?>> beans = List.of(Managers.class, Joining.class);
+        List<Class<?>> beans = List.of(Managers.class, Admission.class);
         try (var service = Service.start(stack, beans, IDLE)) {
             assertThatThrownBy(service.bean(PostriderConsumer.class)::start).hasMessageContaining("isolation level");
             assertThatThrownBy(() -> apply(service, "e", "Created", "1")).hasMessageContaining("isolation level");

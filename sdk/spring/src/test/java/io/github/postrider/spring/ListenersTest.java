@@ -7,6 +7,7 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
+import io.github.postrider.spring.internal.base.Database;
 import java.lang.reflect.Method;
 import java.util.List;
 import java.util.concurrent.Executor;

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.postrider.spring.Servers.Scratch;
 import io.github.postrider.spring.Service.Script;
+import io.github.postrider.spring.internal.base.Database;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
+import io.github.postrider.spring.internal.base.Database;
 import java.io.IOException;
 import java.net.ServerSocket;
 import java.time.Duration;
@@ -29,14 +30,14 @@ import org.springframework.boot.test.system.OutputCaptureExtension;
 
 /** Gives each test a topic with two partitions, and a service that consumes it. */
 @ExtendWith(OutputCaptureExtension.class)
-abstract class OnKafka {
-    final String topic = Servers.uniqueName();
-    final List<String> applied = new CopyOnWriteArrayList<>();
-    final CountDownLatch released = new CountDownLatch(1);
-    String brokers;
-    Admin admin;
-    Service service;
-    PostriderConsumer consumer;
+public abstract class OnKafka {
+    public final String topic = Servers.uniqueName();
+    public final List<String> applied = new CopyOnWriteArrayList<>();
+    public final CountDownLatch released = new CountDownLatch(1);
+    public String brokers;
+    public Admin admin;
+    public Service service;
+    public PostriderConsumer consumer;
 
     @BeforeEach
     void createTopic() throws Exception {
@@ -58,11 +59,11 @@ abstract class OnKafka {
         }
     }
 
-    void start(List<Class<?>> beans, String... properties) {
+    public void start(List<Class<?>> beans, String... properties) {
         start(new Stack(Database.POSTGRES, false, true), beans, properties);
     }
 
-    void start(Stack stack, List<Class<?>> beans, String... properties) {
+    public void start(Stack stack, List<Class<?>> beans, String... properties) {
         var all = new ArrayList<>(List.of("spring.kafka.bootstrap-servers=" + brokers, "postrider.group=" + topic,
                 "postrider.topics=" + topic, "spring.kafka.listener.auto-startup=false"));
         all.addAll(List.of(properties));
@@ -86,11 +87,11 @@ abstract class OnKafka {
     }
 
     /** Publishes in a transaction, as the relay does. */
-    void send(int partition, String... texts) {
+    public void send(int partition, String... texts) {
         sendWithKey(partition, "key", texts);
     }
 
-    void sendWithKey(int partition, String key, String... texts) {
+    public void sendWithKey(int partition, String key, String... texts) {
         var settings = Map.<String, Object>of("bootstrap.servers", brokers, "transactional.id", Servers.uniqueName());
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
             producer.initTransactions();
@@ -106,35 +107,35 @@ abstract class OnKafka {
         }
     }
 
-    long committed(int partition) throws Exception {
+    public long committed(int partition) throws Exception {
         var offset = offset(partition);
         return offset == null ? -1 : offset.offset();
     }
 
-    OffsetAndMetadata offset(int partition) throws Exception {
+    public OffsetAndMetadata offset(int partition) throws Exception {
         return admin.listConsumerGroupOffsets(topic).partitionsToOffsetAndMetadata().get().get(partition(partition));
     }
 
     /** Does what kafka-consumer-groups.sh does. */
-    void resetOffset(int partition, long offset) throws Exception {
+    public void resetOffset(int partition, long offset) throws Exception {
         admin.alterConsumerGroupOffsets(topic, Map.of(partition(partition), new OffsetAndMetadata(offset))).all().get();
     }
 
-    String error() {
+    public String error() {
         return String.valueOf(consumer.status().error());
     }
 
-    TopicPartition partition(int number) {
+    public TopicPartition partition(int number) {
         return new TopicPartition(topic, number);
     }
 
-    static String closedPort() throws IOException {
+    public static String closedPort() throws IOException {
         try (var socket = new ServerSocket(0)) {
             return "127.0.0.1:" + socket.getLocalPort();
         }
     }
 
-    static void await(Callable<Boolean> condition) {
+    public static void await(Callable<Boolean> condition) {
         Awaitility.await().atMost(Duration.ofSeconds(60)).until(condition);
     }
 }

@@ -7,6 +7,7 @@ import static org.awaitility.Awaitility.await;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import io.github.postrider.spring.Service.Stack;
+import io.github.postrider.spring.internal.base.Database;
 import jakarta.persistence.EntityManager;
 import jakarta.transaction.Synchronization;
 import java.time.Duration;

@@ -3,6 +3,9 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.postrider.spring.Servers.Scratch;
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.schema.OutboxTable;
+import io.github.postrider.spring.internal.schema.Schema;
 import java.util.HashMap;
 import java.util.Map;
 import org.junit.jupiter.params.ParameterizedTest;

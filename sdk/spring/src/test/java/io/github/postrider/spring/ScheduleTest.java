@@ -3,6 +3,8 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.Sql;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.sql.Timestamp;

@@ -4,9 +4,12 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.github.postrider.spring.Schema.InitializeSchema;
-import io.github.postrider.spring.Schema.PayloadType;
 import io.github.postrider.spring.Servers.Scratch;
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.schema.OutboxTable;
+import io.github.postrider.spring.internal.schema.Schema;
+import io.github.postrider.spring.internal.schema.Schema.InitializeSchema;
+import io.github.postrider.spring.internal.schema.Schema.PayloadType;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;

@@ -2,6 +2,7 @@ package io.github.postrider.spring;
 
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
+import io.github.postrider.spring.internal.base.Database;
 import java.net.URI;
 import java.util.List;
 import java.util.Locale;
@@ -11,9 +12,9 @@ import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 
 /** The servers of dev/servers. A test is skipped if its server is missing, unless CI is true. */
-final class Servers {
+public final class Servers {
     /** A database of one test's own. Its JdbcTemplate does not use the service's pool, so it sees what is committed. */
-    record Scratch(Database kind, URI server, String name, JdbcTemplate jdbc) implements AutoCloseable {
+    public record Scratch(Database kind, URI server, String name, JdbcTemplate jdbc) implements AutoCloseable {
         String jdbcUrl() {
             return Servers.jdbcUrl(kind, server, "/" + name);
         }
@@ -32,19 +33,19 @@ final class Servers {
     private Servers() {}
 
     /** Returns the URL of a test's database behind a proxy, as a property for {@link Service#start}. */
-    static String urlThrough(TcpProxy proxy, Database kind) {
+    public static String urlThrough(TcpProxy proxy, Database kind) {
         URI server = URI.create(variable("POSTRIDER_TEST_" + kind));
         URI proxied = URI.create("db://" + server.getRawUserInfo() + "@" + proxy.address());
         return "spring.datasource.url=" + jdbcUrl(kind, proxied, "/{database}");
     }
 
     /** MariaDB takes part if its variable is set, which it is not in the default tier. */
-    static Stream<Database> databases() {
+    public static Stream<Database> databases() {
         return Stream.of(Database.POSTGRES, Database.MYSQL, Database.MARIADB)
                 .filter(kind -> kind != Database.MARIADB || isSet("POSTRIDER_TEST_MARIADB"));
     }
 
-    static String variable(String name) {
+    public static String variable(String name) {
         if (!isSet(name) && "true".equals(System.getenv("CI"))) {
             throw new IllegalStateException(name + " is not set; run the tests with dev/test");
         }
@@ -52,7 +53,7 @@ final class Servers {
         return System.getenv(name);
     }
 
-    static String uniqueName() {
+    public static String uniqueName() {
         return "spring_" + UUID.randomUUID().toString().substring(0, 8);
     }
 

@@ -2,8 +2,12 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.github.postrider.spring.GroupSettings.OnFailure;
 import io.github.postrider.spring.Servers.Scratch;
+import io.github.postrider.spring.internal.backlog.Delivery;
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.GroupSettings;
+import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.InboxSchema;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -26,16 +30,16 @@ import shop.Listeners;
 import shop.Shop;
 
 /** A running application on a real database, which it has to itself. */
-record Service(ConfigurableApplicationContext context, Scratch database) implements AutoCloseable {
+public record Service(ConfigurableApplicationContext context, Scratch database) implements AutoCloseable {
     /** The service uses JPA and MyBatis under JPA's transaction manager, or plain JDBC under that of JDBC. */
-    record Stack(Database database, boolean jpa, boolean autoCommit) {}
+    public record Stack(Database database, boolean jpa, boolean autoCommit) {}
 
     @EnableAutoConfiguration
-    static class Plain {}
+    public static class Plain {}
 
     /** Runs the action that a test has set, as the handler of the type Scripted. */
-    static class Script {
-        volatile EventHandler.Action<Object> action;
+    public static class Script {
+        public volatile EventHandler.Action<Object> action;
 
         @Bean
         EventHandler<Object> scripted() {
@@ -43,7 +47,7 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
         }
     }
 
-    static final String WITHOUT_JPA = "spring.autoconfigure.exclude=" + String.join(",",
+    public static final String WITHOUT_JPA = "spring.autoconfigure.exclude=" + String.join(",",
             "org.springframework.boot.autoconfigure.orm.jpa.HibernateJpaAutoConfiguration",
             "org.springframework.boot.hibernate.autoconfigure.HibernateJpaAutoConfiguration");
     private static final Map<Stack, Service> SHARED = new HashMap<>();
@@ -101,36 +105,36 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
         return builder.properties(properties.toArray(String[]::new)).run();
     }
 
-    static GroupSettings properties(OnFailure onFailure) {
+    public static GroupSettings properties(OnFailure onFailure) {
         return properties("group", onFailure);
     }
 
-    static GroupSettings properties(String group, OnFailure onFailure) {
+    public static GroupSettings properties(String group, OnFailure onFailure) {
         return new GroupSettings("postrider.", group, Set.of("events"), false, Set.of(), onFailure,
                 Duration.ofMinutes(15), Duration.ofMinutes(15), false, null, null, 1, null, null,
                 new InboxSchema(null));
     }
 
-    static Delivery delivery(String id, String type, String payload) {
+    public static Delivery delivery(String id, String type, String payload) {
         var record = new ConsumerRecord<>("events", 0, 0, "key".getBytes(UTF_8), payload.getBytes(UTF_8));
         record.headers().add("event_id", id.getBytes(UTF_8)).add("event_type", type.getBytes(UTF_8));
         return new Delivery(record, "group.replay");
     }
 
-    <T> T bean(Class<T> type) {
+    public <T> T bean(Class<T> type) {
         return context.getBean(type);
     }
 
-    Outbox outbox() {
+    public Outbox outbox() {
         return bean(Outbox.class);
     }
 
     /** Returns the service's own template, which takes part in its transactions. */
-    JdbcTemplate jdbc() {
+    public JdbcTemplate jdbc() {
         return bean(JdbcTemplate.class);
     }
 
-    void inTransaction(Runnable work) {
+    public void inTransaction(Runnable work) {
         inTransaction(TransactionDefinition.PROPAGATION_REQUIRED, work);
     }
 
@@ -145,7 +149,7 @@ record Service(ConfigurableApplicationContext context, Scratch database) impleme
     }
 
     /** Returns the first column of what is committed. */
-    List<String> committed(String query) {
+    public List<String> committed(String query) {
         return database.jdbc().queryForList(query, String.class);
     }
 

@@ -5,6 +5,9 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.github.postrider.spring.EventHandler.Event;
 import io.github.postrider.spring.Service.Script;
+import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
+import io.github.postrider.spring.internal.inbox.Groups;
+import io.github.postrider.spring.internal.kafka.KafkaSettings;
 import io.github.postrider.spring.test.TestEvents;
 import java.util.ArrayList;
 import java.util.List;

@@ -3,10 +3,13 @@ package io.github.postrider.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.alibaba.druid.pool.DruidDataSource;
-import io.github.postrider.spring.Schema.InitializeSchema;
-import io.github.postrider.spring.Schema.PayloadType;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.Sql;
+import io.github.postrider.spring.internal.schema.Schema;
+import io.github.postrider.spring.internal.schema.Schema.InitializeSchema;
+import io.github.postrider.spring.internal.schema.Schema.PayloadType;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;

@@ -2,6 +2,7 @@ package io.github.postrider.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.postrider.spring.internal.position.Position;
 import java.io.IOException;
 import java.net.URI;
 import java.time.Duration;

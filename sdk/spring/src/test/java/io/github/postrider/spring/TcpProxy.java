@@ -2,6 +2,8 @@ package io.github.postrider.spring;
 
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
+import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.kafka.Poller;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
@@ -13,13 +15,13 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.UnaryOperator;
 
 /** Stands before a shared server, so that one test can have an outage. */
-final class TcpProxy implements AutoCloseable {
+public final class TcpProxy implements AutoCloseable {
     private final ServerSocket listener = new ServerSocket(0, 50, InetAddress.getLoopbackAddress());
     private final List<Socket> sockets = new CopyOnWriteArrayList<>();
     private volatile boolean down;
     private volatile boolean frozen;
 
-    TcpProxy(Database kind) throws IOException {
+    public TcpProxy(Database kind) throws IOException {
         this(URI.create(Servers.variable("POSTRIDER_TEST_" + kind)));
     }
 
@@ -45,7 +47,7 @@ final class TcpProxy implements AutoCloseable {
         return "127.0.0.1:" + listener.getLocalPort();
     }
 
-    void cut() throws IOException {
+    public void cut() throws IOException {
         down = true;
         for (Socket socket : sockets) {
             socket.close();
@@ -57,7 +59,7 @@ final class TcpProxy implements AutoCloseable {
         frozen = true;
     }
 
-    void restore() {
+    public void restore() {
         down = false;
     }
 

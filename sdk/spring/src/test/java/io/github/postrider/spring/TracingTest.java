@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.github.postrider.spring.Service.Script;
+import io.github.postrider.spring.internal.base.tracing.Tracing;
 import io.github.postrider.spring.test.TestEvents;
 import io.micrometer.tracing.Span;
 import io.micrometer.tracing.Tracer;

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
+import io.github.postrider.spring.internal.base.Database;
 import io.github.postrider.spring.test.TestEvents;
 import io.github.postrider.spring.test.TestEvents.Written;
 import java.nio.ByteBuffer;
