@@ -234,6 +234,13 @@
         <artifactId>maven-install-plugin</artifactId>
         <version>3.1.4</version>
       </plugin>
+      <plugin>
+        <artifactId>maven-javadoc-plugin</artifactId>
+        <version>3.12.0</version>
+        <configuration>
+          <excludePackageNames>io.github.postrider.spring.internal.*</excludePackageNames>
+        </configuration>
+      </plugin>
     </plugins>
   </build>
 
