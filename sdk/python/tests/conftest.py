@@ -14,7 +14,7 @@ from sqlalchemy.ext.asyncio import create_async_engine
 from sqlalchemy.util import greenlet_spawn
 
 from postrider import add_tables
-from postrider._names import DECLARED
+from postrider._sqlalchemy.names import DECLARED
 
 # The first driver of each server is the one with which the tests look at the results.
 SYNC = {

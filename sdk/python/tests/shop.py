@@ -8,7 +8,7 @@ from sqlalchemy import String
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
 
 from postrider import add_tables
-from postrider._record import Record
+from postrider._backlog.delivery import Delivery
 
 KEY = {"aggregate_type": "Order", "aggregate_id": 1}
 
@@ -35,7 +35,7 @@ class Note(BaseModel):
 
 def record(event_id="e1", kind="Noted", partition=0, offset=0, headers=(), key=b"k", topic="notes"):
     named = [("event_id", event_id.encode()), ("event_type", kind.encode()), *headers]
-    return Record("g", topic, partition, offset, key, json.dumps({"name": event_id}).encode(), named)
+    return Delivery("g", topic, partition, offset, key, json.dumps({"name": event_id}).encode(), named)
 
 
 def effects(db):

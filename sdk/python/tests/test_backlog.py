@@ -9,13 +9,13 @@ import pytest
 from shop import record
 
 from postrider import PermanentError, RetryAfter
-from postrider._backlog import Backlog
-from postrider._dead_letters import dead_letter_headers
-from postrider._errors import DisconnectedError, UnavailableError, UnknownTypeError, UnreachableError
-from postrider._policy import Policy
-from postrider._record import Step
-from postrider._replays import Progress, ReplayWatch
-from postrider._reports import metadata, waits
+from postrider._backlog.backlog import Backlog
+from postrider._backlog.delivery import Step
+from postrider._backlog.policy import Policy
+from postrider._base.errors import DisconnectedError, UnavailableError, UnknownTypeError, UnreachableError
+from postrider._kafka.dead_letter_headers import dead_letter_headers
+from postrider._kafka.replays import Progress, ReplayWatch
+from postrider._kafka.reports import metadata, waits
 
 
 class World:

@@ -12,15 +12,16 @@ from sqlalchemy.ext.asyncio import async_sessionmaker
 from sqlalchemy.orm import Session, sessionmaker
 from sqlalchemy.util import greenlet_spawn
 
-from postrider import Consumer, Handlers, PermanentError, _batch, write_event
-from postrider._backlog import Backlog
-from postrider._batch import Batches
-from postrider._errors import reason
-from postrider._inbox import Inbox
-from postrider._policy import Policy
-from postrider._sessions import Sessions
-from postrider._steps import Steps
-from postrider._workers import Workers
+from postrider import Consumer, Handlers, PermanentError, write_event
+from postrider._backlog.backlog import Backlog
+from postrider._backlog.policy import Policy
+from postrider._base.errors import reason
+from postrider._inbox import batch
+from postrider._inbox.attempt import Inbox
+from postrider._inbox.batch import Batches
+from postrider._inbox.steps import Steps
+from postrider._inbox.workers import Workers
+from postrider._sqlalchemy.sessions import Sessions
 
 ADD = text("INSERT INTO effects (name) VALUES (:name)")
 
@@ -258,7 +259,7 @@ def test_a_slow_batch_is_split_and_names_the_handler_that_runs(db, monkeypatch):
         add(session, given)
 
     now, running = [0], []
-    monkeypatch.setattr(_batch, "time", type("Clock", (), {"monotonic": lambda: now[0]}))
+    monkeypatch.setattr(batch, "time", type("Clock", (), {"monotonic": lambda: now[0]}))
     worker = Worker(db.observer, handle).apply()
     assert worker.apply("a1", "a2", "a3").calls == ["a1", "a2", "a3"]
     assert worker.apply("b1", "b2", "b3", "b4").calls[3:] == ["b1", "b2", "b3", "b1", "b2", "b3", "b4"]

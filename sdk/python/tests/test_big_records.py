@@ -12,7 +12,7 @@ from conftest import once_on, until, wide
 from service import warnings
 from shop import record
 
-from postrider._fetcher import Fetcher
+from postrider._kafka.fetcher import Fetcher
 
 
 def send_packed(shop, codec, value):

@@ -13,9 +13,10 @@ from shop import Note, record
 from sqlalchemy import create_engine, text
 from test_backlog import World
 
-from postrider import AsyncConsumer, Consumer, Handlers, _fetcher
-from postrider._fetcher import Fetcher
-from postrider._record import Record
+from postrider import AsyncConsumer, Consumer, Handlers
+from postrider._backlog.delivery import Delivery
+from postrider._kafka import fetcher
+from postrider._kafka.fetcher import Fetcher
 
 
 class Member(World):
@@ -40,7 +41,7 @@ class Member(World):
 
 def big(partition, n):
     given = record(f"e{n}")
-    return Record("g", "notes", partition, n, str(n).encode(), b"x" * 100_000, given.raw_headers)
+    return Delivery("g", "notes", partition, n, str(n).encode(), b"x" * 100_000, given.raw_headers)
 
 
 def published(partition, n):
@@ -49,7 +50,7 @@ def published(partition, n):
     headers |= {"aggregate_id": str(n), "content-type": "application/json", "created_at": "2027-01-01T00:00:00.000Z"}
     headers |= {"traceparent": "0" * 55}
     encoded = [(name, value.encode()) for name, value in headers.items()]
-    return Record("g", "notes", partition, n, f"Order-{n}".encode(), b"x" * 200, encoded)
+    return Delivery("g", "notes", partition, n, f"Order-{n}".encode(), b"x" * 200, encoded)
 
 
 @wide
@@ -60,7 +61,7 @@ def test_fifty_thousand_small_events_can_wait_in_one_partition():
 
 @pytest.mark.parametrize("groups", [1, 4])
 def test_the_groups_of_a_process_share_the_bytes_and_a_full_partition_leaves_the_others_some(groups, monkeypatch):
-    monkeypatch.setattr(_fetcher, "_WAITING_BYTES", 16 << 20)
+    monkeypatch.setattr(fetcher, "_WAITING_BYTES", 16 << 20)
     with ExitStack() as stack:
         member = [Member(stack, 2) for _ in range(groups)][0]  # noqa: RUF015 - All of them are open.
         assert 150 / groups < member.fill(0, big, 1000) < 172 / groups

@@ -17,8 +17,8 @@ from test_inbox import ANOTHER_MEMBER, attempt, inbox_of
 from test_parking import replay
 
 from postrider import write_event
-from postrider._errors import ConsumerError, UnavailableError
-from postrider._sessions import Sessions
+from postrider._base.errors import ConsumerError, UnavailableError
+from postrider._sqlalchemy.sessions import Sessions
 from postrider.testing import deliver
 
 

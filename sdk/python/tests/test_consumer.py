@@ -15,7 +15,8 @@ from conftest import ASYNC, on, once_on, until, wide
 from prometheus_client import REGISTRY
 from shop import CASES, Note, effects
 
-from postrider import Handlers, _fetcher
+from postrider import Handlers
+from postrider._kafka import fetcher
 
 both = on("postgres", every=False)
 
@@ -103,7 +104,7 @@ def test_the_status_says_what_a_held_partition_waits_for(shop):
 
 @once_on("postgres")
 def test_prefetching_is_bounded_and_pausing_loses_and_repeats_nothing(shop, monkeypatch, caplog):
-    monkeypatch.setattr(_fetcher, "_PARTITION_BYTES", 100_000)
+    monkeypatch.setattr(fetcher, "_PARTITION_BYTES", 100_000)
     ids = ["hang", *(f"a{n}" for n in range(200))]
     shop.send(0, *ids, size=10_000)
     with shop.consuming() as consumer:

@@ -20,13 +20,13 @@ from sqlalchemy import create_engine
 from typing_extensions import TypedDict
 
 from postrider import Handlers, PermanentError
-from postrider._dead_letters import dead_letter_headers
-from postrider._errors import RejectedError, UnknownTypeError, reason
-from postrider._inbox import Inbox
-from postrider._reader import Reader
-from postrider._record import Record
-from postrider._sessions import Sessions
-from postrider._steps import Steps
+from postrider._backlog.delivery import Delivery
+from postrider._base.errors import RejectedError, UnknownTypeError, reason
+from postrider._decode.reader import Reader
+from postrider._inbox.attempt import Inbox
+from postrider._inbox.steps import Steps
+from postrider._kafka.dead_letter_headers import dead_letter_headers
+from postrider._sqlalchemy.sessions import Sessions
 
 SDK = Path(__file__).parents[2]
 KEYS = SDK.parent / "payload/protect/testdata/keys.json"
@@ -62,7 +62,7 @@ def receive(kind, value, headers=OWN, **options):
     handlers, reader = Handlers(), Reader(**options)
     handlers.on("T", kind)(print)
     value = value.encode() if isinstance(value, str) else value
-    record = Record("g", "t", 0, 0, b"k", value, [(name, text.encode()) for name, text in headers.items()])
+    record = Delivery("g", "t", 0, 0, b"k", value, [(name, text.encode()) for name, text in headers.items()])
     reader.identify(record)
     return handlers._decode(record, reader)[1]
 
@@ -259,7 +259,7 @@ def test_a_handlers_message_stays_in_the_process_if_a_field_was_decrypted(tmp_pa
     Base.metadata.create_all(engine)
     value, headers = (case["value"].encode(), case["headers"]) if is_encrypted else (b'{"name":"Ada"}', OWN)
     handlers.on(headers["event_type"], bytes)(handle)
-    record = Record("g", "t", 0, 0, b"k", value, [(name, text.encode()) for name, text in headers.items()])
+    record = Delivery("g", "t", 0, 0, b"k", value, [(name, text.encode()) for name, text in headers.items()])
     caplog.set_level(logging.DEBUG, "postrider")
     inbox = Inbox(Sessions(engine), handlers, "g", reader=Reader(KEYS))
     error = Steps(inbox, None, handlers, "dead-letter", None, "g").run(record, lambda: None)

@@ -19,7 +19,7 @@ from test_decoding import model, receive, refusal
 from typing_extensions import TypedDict
 
 from postrider import Handlers, NewEvent, write_event, write_events
-from postrider._payload import _as_json
+from postrider._outbox.payload import _as_json
 from postrider.testing import deliver, written_events
 
 T = TypeVar("T")

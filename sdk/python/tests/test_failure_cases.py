@@ -8,19 +8,11 @@ import pytest
 from shop import CASES, record
 from sqlalchemy import exc
 
-from postrider import (
-    AsyncConsumer,
-    Consumer,
-    PermanentError,
-    _backlog,
-    _dead_letters,
-    _parked,
-    _policy,
-    _record,
-    _replays,
-    _reports,
-)
-from postrider._errors import reason, stated
+from postrider import AsyncConsumer, Consumer, PermanentError
+from postrider._backlog import backlog, delivery, policy
+from postrider._base.errors import reason, stated
+from postrider._inbox import parked_table
+from postrider._kafka import dead_letter_headers, replays, reports
 
 
 class DatabaseError(Exception):
@@ -72,7 +64,7 @@ def test_keys_and_headers_are_stored_alike():
         assert record(key=bytes.fromhex(case["hex"]) * case.get("repeat", 1)).key_text == case["text"]
     failed = record()
     failed.unapplied = True
-    headers = _dead_letters.dead_letter_headers(failed, PermanentError(), skipped=True)
+    headers = dead_letter_headers.dead_letter_headers(failed, PermanentError(), skipped=True)
     assert [name for name, _ in headers[2:]] == CASES["dead_letter_headers"]
     release = record(topic="g.replay", headers=[(name, b"1") for name in CASES["replay_headers"].values()])
     assert (release.is_discard, release.is_release) == (True, True)
@@ -88,17 +80,17 @@ def test_the_limits_are_the_same():
     [retry] = {inspect.signature(kind).parameters["retry_for"].default for kind in (Consumer, AsyncConsumer)}
     limits = {
         "retry_seconds": retry.total_seconds(),
-        "first_pause_milliseconds": _policy.FIRST_PAUSE * 1000,
-        "longest_pause_seconds": _policy.LONGEST_PAUSE,
-        "reason_bytes": _dead_letters.REASON_BYTES,
-        "parked_id_bytes": _record.PARKED_ID_BYTES,
-        "parked_key_characters": _record.PARKED_KEY_CHARACTERS,
-        "remembered_parked_keys": _parked.MAX_KEYS,
-        "parked_keys_reload_seconds": _parked.RELOAD_AFTER,
-        "offset_metadata_bytes": _reports.METADATA_BYTES,
-        "report_after_seconds": _reports.REPORT_AFTER,
-        "replay_check_milliseconds": _backlog.REPLAY_CHECK * 1000,
-        "replay_grace_seconds": _replays.GRACE,
-        "replay_timeout_seconds": _replays.TIMEOUT,
+        "first_pause_milliseconds": policy.FIRST_PAUSE * 1000,
+        "longest_pause_seconds": policy.LONGEST_PAUSE,
+        "reason_bytes": dead_letter_headers.REASON_BYTES,
+        "parked_id_bytes": delivery.PARKED_ID_BYTES,
+        "parked_key_characters": delivery.PARKED_KEY_CHARACTERS,
+        "remembered_parked_keys": parked_table.MAX_KEYS,
+        "parked_keys_reload_seconds": parked_table.RELOAD_AFTER,
+        "offset_metadata_bytes": reports.METADATA_BYTES,
+        "report_after_seconds": reports.REPORT_AFTER,
+        "replay_check_milliseconds": backlog.REPLAY_CHECK * 1000,
+        "replay_grace_seconds": replays.GRACE,
+        "replay_timeout_seconds": replays.TIMEOUT,
     }
     assert limits.items() <= CASES["limits"].items()

@@ -16,8 +16,8 @@ from test_habits import handlers_of
 from test_inbox import inbox_of
 
 from postrider import Consumer, PermanentError, add_tables, write_event
-from postrider._errors import UnavailableError
-from postrider._sessions import Sessions
+from postrider._base.errors import UnavailableError
+from postrider._sqlalchemy.sessions import Sessions
 from postrider.testing import deliver
 
 

@@ -14,10 +14,10 @@ from test_habits import handlers_of
 from test_inbox import attempt, inbox_of
 
 from postrider import NewEvent, write_event, write_events
-from postrider._cause import Cause
-from postrider._follow_ups import is_same_payload
-from postrider._reader import Reader
-from postrider._sessions import Sessions
+from postrider._decode.reader import Reader
+from postrider._outbox.cause import Cause
+from postrider._outbox.follow_ups import is_same_payload
+from postrider._sqlalchemy.sessions import Sessions
 from postrider.testing import deliver
 
 CASES = json.loads((Path(__file__).parents[2] / "follow-up-cases.json").read_text())

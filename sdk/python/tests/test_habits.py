@@ -16,8 +16,8 @@ from sqlalchemy.util import greenlet_spawn
 from test_inbox import attempt, inbox_of, note
 
 from postrider import Consumer, Handlers, write_event
-from postrider._errors import ConsumerError
-from postrider._sessions import Sessions
+from postrider._base.errors import ConsumerError
+from postrider._sqlalchemy.sessions import Sessions
 from postrider.testing import deliver
 
 

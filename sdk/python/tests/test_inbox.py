@@ -10,9 +10,9 @@ from sqlalchemy import event, exc, text
 from sqlalchemy.orm import Session, sessionmaker
 
 from postrider import Handlers, PermanentError, write_event
-from postrider._errors import ConsumerError, UnavailableError, error_class, reason
-from postrider._inbox import Inbox
-from postrider._sessions import Sessions
+from postrider._base.errors import ConsumerError, UnavailableError, error_class, reason
+from postrider._inbox.attempt import Inbox
+from postrider._sqlalchemy.sessions import Sessions
 
 ANOTHER_MEMBER = "INSERT INTO inbox_events (consumer_group, event_id) VALUES ('g', 'e1')"
 

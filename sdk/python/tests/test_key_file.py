@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from postrider._reader import Reader
+from postrider._decode.reader import Reader
 
 SDK = Path(__file__).parents[2]
 GOOD = (SDK.parent / "payload/protect/testdata/keys.json").read_text()

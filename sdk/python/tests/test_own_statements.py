@@ -15,7 +15,7 @@ from test_parking import event as numbered
 from test_parking import inbox_of, outcome, replay
 from test_surroundings import BEHIND_PGBOUNCER
 
-from postrider._errors import UnavailableError
+from postrider._base.errors import UnavailableError
 
 ROWS = [("position t", str(n)) for n in range(3)]
 

@@ -11,11 +11,12 @@ from sqlalchemy import NullPool, create_engine, text
 from sqlalchemy.util import greenlet_spawn
 from test_inbox import note
 
-from postrider import Handlers, PermanentError, _parked
-from postrider._dead_letters import dead_letter_headers
-from postrider._errors import ConsumerError, DisconnectedError, RejectedError, reason
-from postrider._inbox import Inbox
-from postrider._sessions import Sessions
+from postrider import Handlers, PermanentError
+from postrider._base.errors import ConsumerError, DisconnectedError, RejectedError, reason
+from postrider._inbox import parked_table
+from postrider._inbox.attempt import Inbox
+from postrider._kafka.dead_letter_headers import dead_letter_headers
+from postrider._sqlalchemy.sessions import Sessions
 
 
 @pytest.fixture(autouse=True)
@@ -94,14 +95,14 @@ def test_a_skipped_or_keyless_dead_letter_blocks_nothing_but_its_own_redelivery(
 def test_a_key_that_another_member_has_parked_is_found(db, monkeypatch, when):
     inbox, other = inbox_of(db.observer), inbox_of(db.observer)
     if when == "too many keys":
-        monkeypatch.setattr(_parked, "MAX_KEYS", 0)
+        monkeypatch.setattr(parked_table, "MAX_KEYS", 0)
         other.park(event(7, key=b"other"))
     assert outcome(inbox, event(0)) == "applied"
     other.park(event(1))
     if when == "assignment":
         inbox.parked.forget("notes")
     elif when == "reload":
-        monkeypatch.setattr(_parked, "RELOAD_AFTER", -1)
+        monkeypatch.setattr(parked_table, "RELOAD_AFTER", -1)
     assert outcome(inbox, event(2)) == "behind"
 
 

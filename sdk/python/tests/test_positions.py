@@ -16,12 +16,12 @@ from shop import Base, effects
 from sqlalchemy import event, text
 from test_inbox import inbox_of
 
-from postrider._assignment import Owned
-from postrider._errors import UnavailableError
-from postrider._offsets import Offsets
-from postrider._position import (
+from postrider._base.errors import UnavailableError
+from postrider._kafka.assignment import Assignment
+from postrider._kafka.offsets import Offsets
+from postrider._position.position import (
     NONE,
-    Facts,
+    PartitionOffsets,
     TopicMarks,
     after_round,
     fields_of,
@@ -45,7 +45,9 @@ def test_the_rules_are_those_of_the_other_libraries():
         assert mark_of(fields_of(case["metadata"]), case["offset"], case["topic_id"]) == MARKS[case["mark"]], case
     for case in CASES["starts"]:
         offset, row = (NONE if case[name] is None else case[name] for name in ("offset", "row"))
-        facts = Facts(offset, MARKS[case["mark"]], case["log_start"], case["log_end"], assigned=case.get("assigned", 0))
+        facts = PartitionOffsets(
+            offset, MARKS[case["mark"]], case["log_start"], case["log_end"], assigned=case.get("assigned", 0)
+        )
         skipped = skipped_by(facts, row)
         assert ([skipped[0], skipped[-1]] if skipped else None) == case.get("skipped"), case
         start, row = start_of(facts, row, case.get("since", 0))
@@ -63,7 +65,7 @@ def test_the_rules_are_those_of_the_other_libraries():
 
 @pytest.mark.parametrize(("mark", "log_start", "row"), [("unmarked", 5, 5), ("unmarked", 6, 4), ("saved", 5, 4)])
 def test_only_a_gap_of_one_after_an_unmarked_offset_is_forgiven(mark, log_start, row):
-    assert start_of(Facts(4, mark, log_start, 9), NONE)[1] == row
+    assert start_of(PartitionOffsets(4, mark, log_start, 9), NONE)[1] == row
 
 
 def test_metadata_that_is_too_long_loses_the_mark_last():
@@ -71,7 +73,7 @@ def test_metadata_that_is_too_long_loses_the_mark_last():
         def commit(self, offsets, **_):
             sent.extend(offsets)
 
-    sent, offsets, owned = [], Offsets("g"), [Owned(("t", 0), has_row=True, saved=7, assigned=5)]
+    sent, offsets, owned = [], Offsets("g"), [Assignment(("t", 0), has_row=True, saved=7, assigned=5)]
     for _ in range(3):
         offsets.commit(Client(), owned, [])
         offsets.on_commit(KafkaError(KafkaError.OFFSET_METADATA_TOO_LARGE), sent[-1:])
@@ -196,7 +198,7 @@ def test_a_gap_stops_only_its_partition_until_the_loss_is_accepted(shop, caplog,
 @pytest.mark.parametrize("is_fetched", [True, False])
 def test_a_running_member_stops_only_for_records_that_it_has_not_fetched(shop, monkeypatch, is_fetched):
     if not is_fetched:
-        monkeypatch.setattr("postrider._fetcher._PARTITION_BYTES", 1)
+        monkeypatch.setattr("postrider._kafka.fetcher._PARTITION_BYTES", 1)
     shop.send(0, "hang", "b", "c", "d")
     with shop.consuming() as consumer:
         until(lambda: shop.entered and consumer._poller._member._assignment.owned[shop.name, 0].next > 3 * is_fetched)
@@ -280,14 +282,14 @@ def test_a_start_in_a_recreated_topic_names_the_old_position(db, caplog):
     inbox = inbox_of(db.create().observer)
     inbox.positions.save({row_of("t", "aa", 1): (NONE, 7), row_of("other", "cc", 2): (NONE, 9)}, {}, {})
     for partition in (1, 1, 2, 11):
-        inbox.positions.save({}, {row_of("t", "bb", partition): Facts(NONE, "unmarked", 0, 0, "bb")}, {})
+        inbox.positions.save({}, {row_of("t", "bb", partition): PartitionOffsets(NONE, "unmarked", 0, 0, "bb")}, {})
     [warning] = warnings(caplog)
     assert "was recreated, and this database had reached offset 7 of the old t[1]" in warning
 
 
 @once_on("sqlite")
 def test_a_database_without_positions_stays_out_of_a_group_that_has_them(shop, new_database, caplog, monkeypatch):
-    monkeypatch.setattr("postrider._poller.CHECK_EVERY", 0.05, raising=False)
+    monkeypatch.setattr("postrider._kafka.poller.CHECK_EVERY", 0.05, raising=False)
     shop.send(0, "a")
     with shop.consuming():
         shop.await_effects("a")

@@ -12,11 +12,12 @@ from test_inbox import note
 from test_parking import event, inbox_of, outcome, replay
 from test_positions import CASES
 
-from postrider import Handlers, _parked
-from postrider._errors import EarlyReplayError
-from postrider._inbox import Inbox
-from postrider._position import NONE
-from postrider._sessions import Sessions
+from postrider import Handlers
+from postrider._base.errors import EarlyReplayError
+from postrider._inbox import parked_table
+from postrider._inbox.attempt import Inbox
+from postrider._position.position import NONE
+from postrider._sqlalchemy.sessions import Sessions
 
 OLD_COPY = ("postrider_replay_origin_time", b"2019-01-01T00:00:00Z")
 PRUNE = "INSERT INTO inbox_horizon (consumer_group, horizon) VALUES ('{}', '2020-01-01 00:00:00')"
@@ -125,8 +126,8 @@ def test_a_keys_letters_are_replayed_in_the_order_in_which_they_were_parked(db, 
 @wide
 @once_on("postgres")
 def test_a_keys_rows_are_read_once_for_many_replays(db, monkeypatch):
-    monkeypatch.setattr("postrider._key_queues._MANY", 20)
-    monkeypatch.setattr("postrider._key_queues._HOLDS_FOR", 600)
+    monkeypatch.setattr("postrider._inbox.key_queues._MANY", 20)
+    monkeypatch.setattr("postrider._inbox.key_queues._HOLDS_FOR", 600)
 
     def run(engine):
         inbox, statements = inbox_of(engine), []
@@ -179,6 +180,6 @@ def test_batches_go_on_with_more_parked_keys_than_a_member_remembers(db, monkeyp
         return worker.apply("a1", "b1", "c1", "1", "p2", "2")
 
     committed = []
-    monkeypatch.setattr(_parked, "MAX_KEYS", 1)
+    monkeypatch.setattr(parked_table, "MAX_KEYS", 1)
     worker = db.run(run)
     assert (worker.calls, committed[:3], worker.records["p2"].is_behind) == (["a1", "b1", "c1", "2"], [0, 0, 0], True)

@@ -9,7 +9,7 @@ from sqlalchemy.ext.horizontal_shard import ShardedSession
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
 from postrider import add_tables, write_event, write_event_async
-from postrider._names import DECLARED
+from postrider._sqlalchemy.names import DECLARED
 from postrider.testing import written_events
 
 

@@ -13,10 +13,10 @@ from test_batch import Worker, add
 from test_inbox import note
 
 from postrider import Handlers, RetryAfter
-from postrider._errors import UnreachableError
-from postrider._inbox import Inbox
-from postrider._server import server_from
-from postrider._sessions import Sessions
+from postrider._base.errors import UnreachableError
+from postrider._inbox.attempt import Inbox
+from postrider._position.server import server_from
+from postrider._sqlalchemy.sessions import Sessions
 
 ROW = ("position t", "0")
 REPLACED = "the inbox's tables were replaced"

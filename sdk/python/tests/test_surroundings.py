@@ -15,7 +15,7 @@ from sqlalchemy import create_engine, exc, make_url, text
 from test_start import GOOD, SYNC_URL
 
 from postrider import Consumer, Handlers
-from postrider._settings import member_settings
+from postrider._kafka.settings import member_settings
 
 
 def timeouts(driver, seconds):

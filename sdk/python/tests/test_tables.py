@@ -11,7 +11,8 @@ from sqlalchemy import Column, Integer, MetaData, Table, create_mock_engine, ins
 from sqlalchemy.orm import Session
 
 import postrider
-from postrider import Handlers, _schema, add_tables, cancel_event, write_event
+from postrider import Handlers, add_tables, cancel_event, write_event
+from postrider._schema.files import VERSION
 from postrider.testing import deliver, written_events
 
 CATALOG = {
@@ -42,9 +43,9 @@ def test_the_package_has_the_schema_files_of_the_checkout():
     def files(root):
         return {path.relative_to(root): path.read_bytes() for path in root.glob("*/*.sql")}
 
-    shipped = files(Path(postrider.__file__).parent / "sql")
-    assert shipped == files(Path(__file__).parents[3] / "schema"), "copy schema/*/*.sql to src/postrider/sql"
-    assert max(int(path.name[:4]) for path in shipped if path.name[0] == "0") == _schema.VERSION
+    shipped = files(Path(postrider.__file__).parent / "_schema" / "sql")
+    assert shipped == files(Path(__file__).parents[3] / "schema"), "copy schema/*/*.sql to src/postrider/_schema/sql"
+    assert max(int(path.name[:4]) for path in shipped if path.name[0] == "0") == VERSION
 
 
 @on()
@@ -58,7 +59,7 @@ def test_create_all_makes_what_schema_apply_makes(db, new_database):
     applied.postrider("schema", "apply")
     assert catalog(db) == catalog(applied)
     status = json.loads(db.postrider("schema", "status", "-o", "json"))
-    assert (status["installed"], status["missing"]) == (_schema.VERSION, [])
+    assert (status["installed"], status["missing"]) == (VERSION, [])
 
 
 @on(every=False)

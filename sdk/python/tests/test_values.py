@@ -19,7 +19,7 @@ from sqlalchemy.orm import Session
 from test_decoding import model, receive
 
 from postrider import Handlers, write_event
-from postrider._payload import _as_json
+from postrider._outbox.payload import _as_json
 from postrider.testing import deliver, written_events
 
 

@@ -19,8 +19,9 @@ from sqlalchemy import create_engine, text
 from test_inbox import inbox_of, note
 from test_start import GOOD, closed_port  # noqa: F401 - It is a fixture.
 
-from postrider import Consumer, Handlers, _topics
-from postrider._errors import LockedError
+from postrider import Consumer, Handlers
+from postrider._base.errors import LockedError
+from postrider._kafka import topics
 
 both = on("postgres", every=False)
 TIMEOUT = {"postgres": "lock_timeout", "mysql": "innodb_lock_wait_timeout", "mariadb": "innodb_lock_wait_timeout"}
@@ -138,7 +139,7 @@ def test_leaving_the_block_releases_every_client(shop, no_collector, caplog):
 
 @wide
 def test_a_try_that_fails_releases_its_clients(closed_port, no_collector, monkeypatch, tmp_path):  # noqa: F811
-    monkeypatch.setattr(_topics, "KAFKA_TIMEOUT", 0.2)
+    monkeypatch.setattr(topics, "KAFKA_TIMEOUT", 0.2)
     before = client_threads()
     with Consumer(create_engine(f"sqlite:///{tmp_path}/a"), Handlers(), **GOOD | {"kafka": closed_port}) as consumer:
         until(lambda: "cannot describe" in consumer.status().error)

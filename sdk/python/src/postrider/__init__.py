@@ -25,19 +25,19 @@ write_event and Consumer are the synchronous forms, and postrider.testing delive
 
 import sys
 
-from ._cancel import cancel_event, cancel_event_async
+from ._backlog.policy import OnFailure
+from ._base.errors import PermanentError, RetryAfter
 from ._consumer import AsyncConsumer, Consumer
-from ._errors import PermanentError, RetryAfter
-from ._handlers import Event, Handlers
-from ._outbox_rows import NewEvent
-from ._policy import OnFailure
-from ._reader import ConsumerRecord
-from ._status import Status
-from ._tables import add_tables
-from ._writer import write_event, write_event_async, write_events, write_events_async
+from ._decode.reader import ConsumerRecord
+from ._inbox.handlers import Event, Handlers
+from ._kafka.status import Status
+from ._outbox.cancel import cancel_event, cancel_event_async
+from ._outbox.rows import NewEvent
+from ._outbox.writer import write_event, write_event_async, write_events, write_events_async
+from ._sqlalchemy.tables import add_tables
 
 if "alembic.autogenerate" in sys.modules:  # No revision may drop an outbox, even without add_tables.
-    from . import _autogenerate  # noqa: F401
+    from ._sqlalchemy import autogenerate  # noqa: F401
 
 __all__ = [
     "AsyncConsumer",

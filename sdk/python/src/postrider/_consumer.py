@@ -16,23 +16,23 @@ from typing import TYPE_CHECKING, Any, Self
 from sqlalchemy import Engine, SingletonThreadPool, StaticPool
 from sqlalchemy.orm import scoped_session, sessionmaker
 
-from ._batch import MAX_BATCH, Batches
-from ._database import database_of
-from ._handlers import Handlers
-from ._inbox import Inbox
-from ._policy import OnFailure, Policy
-from ._pool_share import pool_limit
-from ._reader import Decode, Identify, Reader
-from ._sessions import Sessions
-from ._settings import Start, starts_at_latest
-from ._status import Status
-from ._steps import OnDeadLetter, Steps
-from ._workers import Tasks, Threads, Workers
+from ._backlog.policy import OnFailure, Policy
+from ._base.database import database_of
+from ._decode.reader import Decode, Identify, Reader
+from ._inbox.attempt import Inbox
+from ._inbox.batch import MAX_BATCH, Batches
+from ._inbox.handlers import Handlers
+from ._inbox.pool_share import pool_limit
+from ._inbox.steps import OnDeadLetter, Steps
+from ._inbox.workers import Tasks, Threads, Workers
+from ._kafka.settings import Start, starts_at_latest
+from ._kafka.status import Status
+from ._sqlalchemy.sessions import Sessions
 
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncEngine, async_scoped_session, async_sessionmaker
 
-    from ._poller import Poller
+    from ._kafka.poller import Poller
 
 log = logging.getLogger("postrider")
 
@@ -111,7 +111,7 @@ class _Base:
         self._handlers._require_kind(is_async=self._is_async, has_decode=self._has_decode)
 
     def _new_poller(self, workers: Workers) -> Poller:
-        from ._poller import Poller  # A service that only writes has no Kafka client.
+        from ._kafka.poller import Poller  # A service that only writes has no Kafka client.
 
         return Poller(self._kafka, self._group, self._topics, self._create_topics, self._from_latest, workers)
 

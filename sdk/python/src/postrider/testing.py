@@ -12,17 +12,17 @@ from sqlalchemy import Connection, TableClause, text
 from sqlalchemy.exc import InvalidRequestError
 from sqlalchemy.orm import Session, scoped_session
 
-from ._arguments import async_session, sync_session
-from ._database import database_of, stored_time
-from ._errors import RejectedError
-from ._handlers import Handlers
-from ._inbox import APPLIED, Inbox
-from ._names import for_text, quoted
-from ._reader import Reader
-from ._record import Record
-from ._routing import locate_for_test
-from ._scoped import current_flask, is_scoped_by_context
-from ._sessions import Sessions
+from ._backlog.delivery import Delivery
+from ._base.database import database_of, stored_time
+from ._base.errors import RejectedError
+from ._decode.reader import Reader
+from ._inbox.attempt import APPLIED, Inbox
+from ._inbox.handlers import Handlers
+from ._sqlalchemy.arguments import async_session, sync_session
+from ._sqlalchemy.names import for_text, quoted
+from ._sqlalchemy.routing import locate_for_test
+from ._sqlalchemy.scoped import current_flask, is_scoped_by_context
+from ._sqlalchemy.sessions import Sessions
 
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session
@@ -210,10 +210,12 @@ def _written(row: Any) -> WrittenEvent:  # noqa: ANN401 - It is a row of _EVENTS
     return WrittenEvent(row.event_id, row.event_type, key, texts, payload)
 
 
-def _record(row: Any, group: str) -> Record:  # noqa: ANN401 - It is a row of _EVENTS.
+def _record(row: Any, group: str) -> Delivery:  # noqa: ANN401 - It is a row of _EVENTS.
     """Returns what a relay with the default settings would publish."""
     event = _written(row)
     names = ("event_id", "event_type", "aggregate_type", "aggregate_id")
     headers = {"content-type": "application/json", **event.headers, **{name: getattr(row, name) for name in names}}
     encoded = [(name, value.encode()) for name, value in headers.items()]
-    return Record(group, row.topic or f"{row.aggregate_type}-events", 0, 0, event.key.encode(), event.payload, encoded)
+    return Delivery(
+        group, row.topic or f"{row.aggregate_type}-events", 0, 0, event.key.encode(), event.payload, encoded
+    )

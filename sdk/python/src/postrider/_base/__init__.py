@@ -1,0 +1,1 @@
+"""Errors, and what every part needs to talk to a database."""

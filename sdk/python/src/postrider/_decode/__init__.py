@@ -1,0 +1,1 @@
+"""Finds a record's id, type and payload."""

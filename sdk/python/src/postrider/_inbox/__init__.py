@@ -1,0 +1,1 @@
+"""Applies each event once, together with its inbox row."""

@@ -1,0 +1,171 @@
+"""Runs attempts, in threads or on an event loop."""
+
+import asyncio
+import logging
+import queue
+import threading
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import nullcontext
+from contextvars import Context, copy_context
+from functools import partial
+from typing import Any, TypeVar
+
+from sqlalchemy.util import greenlet_spawn
+
+from .._backlog.backlog import Backlog
+from .._backlog.partition import Partition
+from .._backlog.policy import Policy
+from .pool_share import share_of
+from .steps import Steps
+
+log = logging.getLogger("postrider")
+
+_Result = TypeVar("_Result")
+
+
+class Workers(ABC):
+    """With takes_turns, the database serves one at a time, so other work queues with the attempts or would starve."""
+
+    def __init__(self, steps: Steps, policy: Policy, count: int, submit: Callable[[Partition], None]) -> None:
+        self.steps, self.skips = steps, policy.on_failure == "skip"
+        self.backlog = Backlog(policy, count, submit, batch=steps.batches.size)
+        self._share = share_of(steps.inbox.engine.pool)
+
+    @abstractmethod
+    def start(self, function: Callable[[], _Result]) -> Future[_Result]:
+        """Runs something that uses the database, for a thread of the consumer's own."""
+
+    def _attempt(self, partition: Partition, raise_if_canceled: Callable[[], None] = lambda: None) -> None:
+        if len(records := self.backlog.begin(partition)) == 1:
+            self.backlog.end(partition, records[0], self.steps.run(records[0], raise_if_canceled))
+        elif records:
+            finished = self.steps.run_batch(records, partial(self.backlog.reach, partition), raise_if_canceled)
+            self.backlog.end_batch(partition, records, finished)
+
+
+class Threads(Workers):
+    def __init__(self, steps: Steps, policy: Policy, count: int, name: str, *, takes_turns: bool) -> None:
+        self._queue: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        super().__init__(steps, policy, count, lambda partition: self._queue.put(partial(self._take_turn, partition)))
+        self._name, self._takes_turns = name, takes_turns
+        # As daemons, they cannot keep the process alive with a handler that never returns.
+        self._threads = [threading.Thread(target=self._work, name=f"{name}-{n}", daemon=True) for n in range(count)]
+        for thread in self._threads:
+            thread.start()
+
+    def start(self, function: Callable[[], _Result]) -> Future[_Result]:
+        future: Future[_Result] = Future()
+
+        def run() -> None:
+            try:
+                future.set_result(function())
+            except Exception as error:
+                future.set_exception(error)
+
+        if self._takes_turns:
+            self._queue.put(run)
+        else:
+            threading.Thread(target=run, name=f"{self._name}-database", daemon=True).start()
+        return future
+
+    def _work(self) -> None:
+        while work := self._queue.get():
+            copy_context().run(work)  # Nothing of one event may reach the next.
+
+    def _take_turn(self, partition: Partition) -> None:
+        turn = self._share.enter()
+        try:
+            if turn:
+                turn.result()
+            self._attempt(partition)
+        finally:
+            self._share.leave(turn)
+
+    def drain(self, timeout: float) -> None:
+        self.backlog.stop()
+        deadline = time.monotonic() + timeout
+        while self.backlog.is_busy() and time.monotonic() < deadline:
+            time.sleep(0.005)
+        if self.backlog.is_busy():
+            log.warning("abandoning handlers that outlasted the shutdown; their events will be delivered again")
+
+    def close(self) -> None:
+        for _ in self._threads:
+            self._queue.put(None)
+        deadline = time.monotonic() + 0.2
+        for thread in self._threads:
+            thread.join(deadline - time.monotonic())
+
+
+class Tasks(Workers):
+    def __init__(self, steps: Steps, policy: Policy, count: int, *, takes_turns: bool) -> None:
+        super().__init__(steps, policy, count, self._submit)
+        self._loop, self._context = asyncio.get_running_loop(), copy_context()
+        self._slots, self._takes_turns = asyncio.Semaphore(count), takes_turns
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._others: set[asyncio.Task[Any]] = set()
+        self._canceled = self._closed = False
+
+    def start(self, function: Callable[[], _Result]) -> Future[_Result]:
+        async def run() -> _Result:
+            if self._closed:
+                raise asyncio.CancelledError
+            if task := asyncio.current_task():
+                self._others.add(task)
+                task.add_done_callback(self._others.discard)
+            async with self._slots if self._takes_turns else nullcontext():
+                return await greenlet_spawn(function)
+
+        return asyncio.run_coroutine_threadsafe(run(), self._loop)
+
+    def _submit(self, partition: Partition) -> None:
+        self._loop.call_soon_threadsafe(self._spawn, partition, self._context.copy())
+
+    def _spawn(self, partition: Partition, context: Context) -> None:
+        """Each attempt has its own task and context, so that nothing of one event reaches the next."""
+        task = self._loop.create_task(self._work(partition), context=context)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _work(self, partition: Partition) -> None:
+        async with self._slots:
+            turn = self._share.enter()
+            try:
+                if turn:
+                    await asyncio.wrap_future(turn)
+                self._raise_if_canceled()
+                # This is how SQLAlchemy runs its own synchronous code on an async driver, without blocking the loop.
+                await greenlet_spawn(self._attempt, partition, self._raise_if_canceled)
+            finally:
+                self._share.leave(turn)
+
+    def _raise_if_canceled(self) -> None:
+        """A handler that swallows the shutdown's cancellation returns as if it had finished."""
+        if self._canceled:
+            raise asyncio.CancelledError
+
+    async def drain(self, timeout: float) -> None:
+        self.backlog.stop()
+        deadline = time.monotonic() + timeout
+        try:
+            while (self._tasks or self.backlog.is_busy()) and time.monotonic() < deadline:
+                await asyncio.sleep(0.005)
+        finally:
+            self._canceled = True
+            for task in self._tasks:
+                task.cancel()
+        if self._tasks:
+            log.warning("canceling handlers that outlasted the shutdown; their events will be delivered again")
+            await asyncio.wait(self._tasks, timeout=1)
+
+    async def close(self) -> None:
+        self._closed = True
+        try:
+            if self._others:
+                await asyncio.wait(self._others, timeout=0.2)
+        finally:
+            for task in self._others:
+                task.cancel()

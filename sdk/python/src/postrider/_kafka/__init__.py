@@ -1,0 +1,1 @@
+"""The group's member, its offsets and its dead letters."""

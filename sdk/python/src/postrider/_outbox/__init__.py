@@ -1,0 +1,1 @@
+"""Writes and cancels events in the caller's transaction."""

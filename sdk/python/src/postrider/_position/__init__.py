@@ -1,0 +1,1 @@
+"""How far this database has got in each partition."""

@@ -1,0 +1,69 @@
+"""Tells one run of a database server from another, and a table from one that has replaced it."""
+
+import time
+from dataclasses import dataclass
+
+from sqlalchemy import Connection
+
+from .._base.errors import OutageError
+from .._base.sql import as_text, quoted_schema, run
+
+# Each event asks for this. EXTRACT would compute it as a numeric, which is slower.
+POSTGRES_START = "CAST(date_part('epoch', pg_postmaster_start_time()) * 1000 AS bigint)"
+# A dump adds the key after the rows. Until then, the table looks as if a test had emptied it.
+_POSTGRES = (
+    f"SELECT {POSTGRES_START}, (SELECT oid FROM pg_database WHERE datname = current_database()), oid FROM pg_class "
+    "WHERE oid = to_regclass(:table) AND (relhasindex OR relkind <> 'r')"
+)
+_VARIABLES = (
+    "SHOW GLOBAL VARIABLES WHERE Variable_name IN "
+    "('wsrep_on', 'group_replication_group_name', 'server_uuid', 'server_id', 'hostname', 'port')"
+)
+_STATUS = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', 'wsrep_cluster_state_uuid')"
+_TOLERANCE = 2
+
+
+@dataclass(frozen=True)
+class Server:
+    name: str  # The nodes of a cluster that replicates synchronously have one name, and no start.
+    node: str = ""
+    started: float = 0
+    uncertainty: float = 0  # It may have started so many seconds earlier.
+    database: object = None  # Only PostgreSQL tells a recreated one.
+
+    def is_same(self, other: "Server") -> bool:
+        earlier, later = (self, other) if self.started < other.started else (other, self)
+        return self.name == other.name and later.started - later.uncertainty - earlier.started <= _TOLERANCE
+
+
+def server_and_table(connection: Connection) -> tuple[Server, object]:
+    """Returns the server, and a value that changes when inbox_watermarks is created again."""
+    if connection.dialect.name == "sqlite":
+        return Server(""), None
+    schema = quoted_schema(connection)
+    if connection.dialect.name == "postgresql":
+        if found := run(connection, _POSTGRES, {"table": f"{schema}.inbox_watermarks"}).first():
+            return Server(str(found[0]), database=found[1]), found[2]
+        raise OutageError("inbox_watermarks has no primary key, as while a dump is being loaded")
+    # Without parameters, no driver takes a percent sign in the name for one.
+    show = f"SHOW TABLE STATUS FROM {schema} LIKE 'inbox_watermarks'"
+    status = connection.exec_driver_sql(show, execution_options={"no_parameters": True}).mappings().one()
+    # The time is shown in the session's zone, which can differ among the pool's connections.
+    created = run(connection, "SELECT UNIX_TIMESTAMP(:time)", {"time": status["Create_time"]}).scalar()
+    return mysql_server(connection), created
+
+
+def mysql_server(connection: Connection) -> Server:
+    facts = {name: as_text(value) for name, value in run(connection, _VARIABLES)}
+    began = time.monotonic()
+    facts |= {name: as_text(value) for name, value in run(connection, _STATUS)}
+    now = run(connection, "SELECT UNIX_TIMESTAMP()").scalar_one()
+    return server_from(facts, int(now), time.monotonic() - began)
+
+
+def server_from(facts: dict[str, str], now: int, took: float) -> Server:
+    node = facts.get("server_uuid") or " ".join(facts.get(name, "") for name in ("server_id", "hostname", "port"))
+    galera = facts.get("wsrep_on") == "ON" and facts.get("wsrep_cluster_state_uuid")
+    if cluster := galera or facts.get("group_replication_group_name"):
+        return Server(cluster, node)
+    return Server(node, node, now - int(facts["Uptime"]), took)

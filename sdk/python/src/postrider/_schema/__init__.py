@@ -1,0 +1,1 @@
+"""The tables' SQL, and the check that they can be used."""

@@ -1,0 +1,86 @@
+"""The SQL that creates the tables. The files are copies of those that `postrider schema apply` runs."""
+
+import hashlib
+import re
+from collections.abc import Iterator
+from importlib.resources import files
+from typing import Literal, get_args
+
+from sqlalchemy import DDL, Connection, TableClause, inspect
+
+from .._base.database import Database
+from .._sqlalchemy.names import DEFAULT_OUTBOX, quoted
+
+Part = Literal["outbox", "inbox"]
+Payload = Literal["json", "bytes"]
+
+VERSION = 2
+VERSION_TABLE = "postrider_schema"
+# The first table of each part is the one that holds its events.
+TABLES: dict[Part, tuple[str, ...]] = {
+    "outbox": ("outbox_events", "outbox_cursor", "outbox_audit"),
+    "inbox": ("inbox_events", "inbox_horizon", "inbox_parked", "inbox_watermarks"),
+}
+
+
+def files_of(database: Database, part: Part) -> dict[int, str]:
+    """Returns the part's SQL by version, oldest first."""
+    directory = files(__package__) / "sql" / database
+    named = ((re.match(rf"(\d+)_{part}\b", file.name), file) for file in directory.iterdir())
+    return dict(sorted((int(match[1]), file.read_text("utf-8")) for match, file in named if match))
+
+
+def check_payload(payload: Payload) -> None:
+    if payload not in get_args(Payload):
+        raise ValueError(f'payload is {payload!r}; use "json" or "bytes"')
+
+
+def statements(
+    database: Database, part: Part, outbox: TableClause, payload: Payload, version: int = VERSION
+) -> Iterator[DDL]:
+    """Returns one statement at a time, because some drivers take no more. Running them twice changes nothing."""
+    texts = [sql for number, sql in files_of(database, part).items() if number <= version]
+    if part == "outbox":
+        audit = "mysql.sql" if database == "mariadb" else f"{database}.sql"
+        texts.append((files(__package__) / "sql" / "audit" / audit).read_text("utf-8"))
+    for sql in texts:
+        code = "".join(line for line in sql.splitlines(keepends=True) if not line.lstrip().startswith("--"))
+        if payload == "json":  # Only PostgreSQL has bytea, which would misread a string's backslashes.
+            code = re.sub(r"^(    payload +)BYTEA,", r"\1JSON,", code, flags=re.MULTILINE)
+        # Only a semicolon at the end of a line ends a statement, because comments contain others.
+        for statement in re.split(r";$", code, flags=re.MULTILINE)[:-1]:
+            yield ddl(relocated(statement.strip(), database, outbox) if part == "outbox" else statement.strip())
+
+
+def ddl(statement: str) -> DDL:
+    return DDL(statement.replace("%", "%%"))  # type: ignore[no-untyped-call]
+
+
+def relocated(sql: str, database: Database, outbox: TableClause) -> str:
+    """Renames the outbox, and moves its bookkeeping tables to its schema, as `postrider schema apply` does."""
+    # An index's name must be unique in its schema, and fit 63 bytes.
+    prefix = re.sub(r"^[0-9]|[^a-z0-9_]", "_", outbox.name.lower())
+    if prefix != outbox.name or len(prefix) > 40:
+        prefix = f"{prefix[:40]}_{hashlib.sha256(outbox.name.encode()).hexdigest()[:8]}"
+
+    def rename(match: re.Match[str]) -> str:
+        if match[0].startswith("--"):
+            return match[0]
+        if match[0].startswith(f"{DEFAULT_OUTBOX}_"):
+            return prefix + match[0].removeprefix(DEFAULT_OUTBOX)
+        renamed = match[0] == DEFAULT_OUTBOX and outbox.name != DEFAULT_OUTBOX
+        name = quoted(database, outbox.name) if renamed else match[0]
+        return f"{quoted(database, outbox.schema)}.{name}" if outbox.schema else name
+
+    return re.sub(rf"--.*|\b(?:outbox_\w+|{VERSION_TABLE})\b", rename, sql)
+
+
+def refuse_another_outbox(connection: Connection, outbox: TableClause) -> None:
+    """The files would take any table of this name for theirs, and record it as up to date."""
+    inspector, place = inspect(connection), (outbox.name, outbox.schema)
+    if inspector.has_table(*place) and all(
+        column["name"] != "kafka_offset" for column in inspector.get_columns(*place)
+    ):
+        raise RuntimeError(
+            f"the table {outbox.fullname} is not Postrider's; to keep it, define its model before add_tables"
+        )

@@ -1,0 +1,41 @@
+"""Checks that the consumer can use its tables, with statements that change nothing."""
+
+from sqlalchemy import Connection, exc, text
+
+from .._base.database import database_of
+from .._base.errors import ConsumerError, stated
+from .._base.sql import EMPTY_WRITE, run
+
+_NO_TABLE = ("SQLSTATE 42P01", "MySQL 1146", "SQLITE_ERROR")
+
+
+def check_tables(connection: Connection, *, positions: bool) -> None:
+    mysql = database_of(connection.dialect) in ("mysql", "mariadb")
+    insert = "INSERT INTO {0} SELECT * FROM {0} p WHERE 1 = 0"
+    parked = insert + (" ON DUPLICATE KEY UPDATE inbox_parked.topic = ''" if mysql else "")
+    update = "UPDATE {0} SET version = version, updated_at = updated_at WHERE consumer_group = '' AND stream IS NULL"
+    for table, privileges, statements in (
+        ("inbox_events", "SELECT, INSERT", [insert]),
+        ("inbox_horizon", "SELECT", ["SELECT horizon FROM {0} WHERE 1 = 0"]),
+        ("inbox_parked", "SELECT, INSERT, DELETE" + ", UPDATE" * mysql, [parked, EMPTY_WRITE]),
+        ("inbox_watermarks", "SELECT, INSERT, UPDATE", [insert, update] if positions else []),
+    ):
+        try:
+            for statement in statements:
+                run(connection, statement.format(table))
+        except exc.DBAPIError as error:
+            found = stated(error)
+            connection.rollback()
+            if found and found.code in _NO_TABLE:
+                raise ConsumerError(f"the table {table} is missing; run postrider schema apply --only inbox") from error
+            if found and found.lacks_grant:
+                grant = f"GRANT {privileges} ON {table} TO {_user(connection, mysql=mysql)}"
+                raise ConsumerError(f"a privilege is missing; run {grant}") from error
+            raise
+
+
+def _user(connection: Connection, *, mysql: bool) -> str:
+    if not mysql:
+        return str(connection.scalar(text("SELECT quote_ident(current_user)")))
+    name, _, host = connection.scalar(text("SELECT current_user()")).rpartition("@")
+    return "@".join(f"`{part.replace('`', '``')}`" for part in (name, host))
