@@ -87,9 +87,9 @@ class MemoryTest extends OnKafka {
         assertThat(log()).doesNotContain("OutOfMemoryError");
     }
 
-    /** The smaller record can be unpacked, but not copied. */
+    /** The record can be unpacked, but not copied. */
     @ParameterizedTest
-    @CsvSource({"gzip, 140, classic", "zstd, 55, classic", "zstd, 140, consumer"})
+    @CsvSource({"zstd, 55, classic", "zstd, 55, consumer"})
     void unreadableRecordStopsOnlyItsPartitionUntilItIsSkipped(String codec, int megabytes, String protocol)
             throws Exception {
         try (var producer = producer(codec)) {
@@ -112,6 +112,26 @@ class MemoryTest extends OnKafka {
         run(128, settings);
         await(() -> appliedIds().contains("after"));
         assertThat(log()).doesNotContain("cannot read", "did not hand");
+    }
+
+    @ParameterizedTest
+    @CsvSource({"gzip, classic", "zstd, consumer"})
+    void batchThatCannotBeUnpackedLosesNothing(String codec, String protocol) throws Exception {
+        try (var producer = producer(codec)) {
+            publish(producer, record(0, "before", "a"));
+            publish(producer, record(0, "huge", "x".repeat(140 << 20)));
+            publish(producer, record(0, "after", "b"));
+        }
+        String setting = "spring.kafka.consumer.properties.group.protocol=" + protocol;
+        run(128, setting);
+        await(() -> log().split("raise the heap's size").length > 2);
+        assertThat(appliedIds()).doesNotContain("after");
+
+        replica.destroy();
+        replica.waitFor();
+        run(2000, setting);
+        await(() -> appliedIds().containsAll(List.of("before", "after")));
+        assertThat(committed(0)).isLessThan(2);
     }
 
     @Test

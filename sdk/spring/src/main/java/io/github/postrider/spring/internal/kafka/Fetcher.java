@@ -60,28 +60,19 @@ final class Fetcher {
     private final Consumer<byte[], byte[]> consumer;
     private final String replayTopic;
     private final Backlog backlog;
-    private final boolean singly;
     private final long budget;
     private final Map<TopicPartition, Unreadable> unreadable = new ConcurrentHashMap<>();
-    private boolean torn;
 
-    /** Only a client that polls records singly can tell which one has exhausted the heap. */
-    Fetcher(Consumer<byte[], byte[]> consumer, String replayTopic, Backlog backlog, boolean singly, long budget) {
+    Fetcher(Consumer<byte[], byte[]> consumer, String replayTopic, Backlog backlog, long budget) {
         this.consumer = consumer;
         this.replayTopic = replayTopic;
         this.backlog = backlog;
-        this.singly = singly;
         this.budget = budget;
     }
 
     /** Names a record that cannot be read, or returns null. Any thread may ask. */
     String error() {
         return unreadable.values().stream().map(Unreadable::error).findFirst().orElse(null);
-    }
-
-    /** Whether the client may have passed records that never reached the backlog, so that nothing may be saved. */
-    boolean isTorn() {
-        return torn;
     }
 
     /** Returns the offset before which everything is finished, or NONE if the client does not know it just now. */
@@ -153,7 +144,7 @@ final class Fetcher {
                 backlog.add(deliveries);
             }
             bytes += deliveries.stream().mapToLong(delivery -> delivery.size).sum();
-            more = deliveries.size() >= (singly ? 1 : POLL_RECORDS) && bytes < STEP_BYTES;
+            more = deliveries.size() >= POLL_RECORDS && bytes < STEP_BYTES;
         }
     }
 
@@ -161,15 +152,9 @@ final class Fetcher {
         try {
             return consumer.poll(wait);
         } catch (KafkaException e) {
-            if (!stop(e, NestedExceptionUtils.getMostSpecificCause(e))) {
+            if (!stop(e)) {
                 throw e;
             }
-        } catch (OutOfMemoryError e) {
-            torn = true;
-            if (!singly || !blame(e)) {
-                throw e;
-            }
-            torn = false;
         }
         // Only while the partition is not paused does the client drop what it has unpacked.
         var records = poll(Duration.ZERO);
@@ -177,24 +162,15 @@ final class Fetcher {
         return records;
     }
 
-    /** After an Error while unpacking, the next poll names the partition in an exception without a cause. */
-    private boolean blame(OutOfMemoryError error) {
-        try {
-            consumer.poll(Duration.ZERO);
-            return false;
-        } catch (KafkaException e) {
-            return e.getCause() == null && String.valueOf(e.getMessage()).contains("next record") && stop(e, error);
-        }
-    }
-
     /** Stops the partition that the exception names, or returns false. */
-    private boolean stop(KafkaException exception, Throwable cause) {
+    private boolean stop(KafkaException exception) {
         var named = CULPRIT.matcher(String.valueOf(exception.getMessage()));
         var partition = named.find() ? new TopicPartition(named.group(1), Integer.parseInt(named.group(2))) : null;
         long offset = partition == null || isStopped(partition) ? Position.NONE : next(partition);
         if (offset == Position.NONE) {
             return false;
         }
+        Throwable cause = NestedExceptionUtils.getMostSpecificCause(exception);
         String error = "cannot read the record at offset " + offset + " of " + partition + ", so that partition waits: "
                 + cause + "; " + (cause instanceof OutOfMemoryError ? "raise the heap's size, or " : "")
                 + "to skip it, stop the group and run postrider inbox skip --group GROUP --past "

@@ -219,7 +219,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
 
     @Override
     public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
-        if (!closing && !fetcher.isTorn()) {
+        if (!closing) {
             try {
                 backlog.leave(partitions, REVOKE_GRACE);
                 commit(partitions, REVOKE_GRACE, KAFKA_TIMEOUT);

@@ -64,7 +64,6 @@ public final class Poller {
     private final Admission admission;
     private final long budget;
     private long refused;
-    private boolean singly;
     private volatile Duration leaving = LEAVING;
     private volatile Member member;
     private volatile String error = "it is waiting for Kafka's first answer";
@@ -158,7 +157,6 @@ public final class Poller {
                     }
                 } catch (ExecutionException | RuntimeException | Error e) {
                     error = NestedExceptionUtils.getMostSpecificCause(e) + "; " + advice(e);
-                    singly |= e instanceof OutOfMemoryError;
                     if (stopping.getCount() > 0) {
                         log.error("cannot consume from {}, retrying: {}",
                                 kafka.consumer().get("bootstrap.servers"), error);
@@ -175,7 +173,7 @@ public final class Poller {
 
     private String advice(Throwable failure) {
         if (failure instanceof OutOfMemoryError) {
-            return singly ? "raise the heap's size" : "from now on, max.poll.records is 1";
+            return "raise the heap's size";
         }
         if (failure instanceof InconsistentGroupProtocolException) {
             return "remove partition.assignment.strategy from spring.kafka.*, or name one that all members have";
@@ -194,9 +192,9 @@ public final class Poller {
             var history = await(admission.ask(logs));
             Set<Position.Row> rows = await(checkpoint.checkGrants());
             admission.require(history, rows);
-            var client = new KafkaConsumer<>(kafka.consumer(singly ? 1 : Fetcher.POLL_RECORDS),
+            var client = new KafkaConsumer<>(kafka.consumer(Fetcher.POLL_RECORDS),
                     new Fetcher.Bytes(), new Fetcher.Bytes());
-            var fetcher = new Fetcher(client, properties.replayTopic(), backlog, singly, budget);
+            var fetcher = new Fetcher(client, properties.replayTopic(), backlog, budget);
             var assignments = new Assignments(properties, fetcher, backlog, inbox.parked, logs, checkpoint, gaps);
             inbox.originals.askKafka = logs::end;
             inbox.onOutage = assignments::onOutage;

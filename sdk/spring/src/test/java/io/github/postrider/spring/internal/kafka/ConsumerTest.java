@@ -184,7 +184,7 @@ class ConsumerTest extends OnKafka {
                 new ByteArrayDeserializer(), new ByteArrayDeserializer());
         var properties = Service.properties(OnFailure.DEAD_LETTER);
         var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
-        var fetcher = new Fetcher(client, properties.replayTopic(), backlog, false, Shares.BYTES);
+        var fetcher = new Fetcher(client, properties.replayTopic(), backlog, Shares.BYTES);
         var checkpoint = new Checkpoint(new DriverManagerDataSource(), properties,
                 new Tracing(new StaticListableBeanFactory()), new ServerWatch());
         var assignments = new Assignments(properties, fetcher, backlog, null, null, checkpoint, null);

@@ -271,7 +271,7 @@ class PositionsTest extends OnKafka {
         var refused = new AtomicInteger();
         Consumer<byte[], byte[]> client = refusing(new KafkaConsumer<>(kafka.consumer()), limit, refused);
         var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
-        var fetcher = new Fetcher(client, properties.replayTopic(), backlog, false, Shares.BYTES);
+        var fetcher = new Fetcher(client, properties.replayTopic(), backlog, Shares.BYTES);
         var parked = new ParkedTable(topic, properties.onFailure(), null);
         resetOffset(0, 1);
         try (var logs = new Logs(Admin.create(kafka.observer()), topic);
@@ -307,7 +307,7 @@ class PositionsTest extends OnKafka {
         var kafka = KafkaSettings.of(service.context(), properties);
         var client = new KafkaConsumer<byte[], byte[]>(kafka.consumer());
         var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
-        var fetcher = new Fetcher(client, properties.replayTopic(), backlog, false, Shares.BYTES);
+        var fetcher = new Fetcher(client, properties.replayTopic(), backlog, Shares.BYTES);
         var parked = new ParkedTable(topic, properties.onFailure(), null);
         try (var logs = new Logs(Admin.create(kafka.observer()), topic);
                 var checkpoint = checkpoint((DataSource) proxies.getProxy())) {
