@@ -16,6 +16,7 @@ public final class Libraries {
     public static final boolean MICROMETER_TRACING = has("io.micrometer.tracing.Tracer");
     public static final boolean MYBATIS = has("org.mybatis.spring.SqlSessionHolder");
     public static final boolean OPEN_TELEMETRY = has("io.opentelemetry.api.OpenTelemetry");
+    public static final boolean TINK = has("com.google.crypto.tink.DeterministicAead");
     public static final boolean VALIDATION = has("jakarta.validation.Validator");
     public static final String NO_KAFKA = "the service has no Kafka consumer factory; "
             + "add spring-kafka on Boot 3, or spring-boot-starter-kafka on Boot 4";

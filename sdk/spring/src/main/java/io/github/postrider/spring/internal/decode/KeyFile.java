@@ -2,8 +2,18 @@ package io.github.postrider.spring.internal.decode;
 
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
+import com.google.crypto.tink.DeterministicAead;
+import com.google.crypto.tink.InsecureSecretKeyAccess;
+import com.google.crypto.tink.KeysetHandle;
+import com.google.crypto.tink.RegistryConfiguration;
+import com.google.crypto.tink.daead.AesSivKey;
+import com.google.crypto.tink.daead.AesSivParameters;
+import com.google.crypto.tink.daead.AesSivParameters.Variant;
+import com.google.crypto.tink.daead.DeterministicAeadConfig;
+import com.google.crypto.tink.util.SecretBytes;
 import io.github.postrider.spring.internal.base.json.Json;
 import java.io.IOException;
+import java.security.GeneralSecurityException;
 import java.util.Arrays;
 import java.util.Base64;
 import java.util.HashMap;
@@ -28,7 +38,7 @@ final class KeyFile {
     }
 
     /** Returns the enabled keys by their ids. */
-    Map<Integer, AesSiv> read(Json json) {
+    Map<Integer, DeterministicAead> read(Json json) {
         if (!(parse(json) instanceof Map<?, ?> keyset)) {
             throw refusal("it is not a JSON object" + COPY);
         }
@@ -38,7 +48,7 @@ final class KeyFile {
         if (!(keyset.get("key") instanceof List<?> keys) || keys.isEmpty()) {
             throw refusal("it has no keys under \"key\"" + COPY);
         }
-        var enabled = new HashMap<Integer, AesSiv>();
+        var enabled = new HashMap<Integer, DeterministicAead>();
         var seen = new HashSet<Long>();
         for (int i = 0; i < keys.size(); i++) {
             Map<?, ?> key = keys.get(i) instanceof Map<?, ?> map ? map : Map.of();
@@ -52,7 +62,7 @@ final class KeyFile {
                 throw refusal(name + " has the keyId of an earlier key" + COPY);
             }
             switch (String.valueOf(key.get("status"))) {
-                case "ENABLED" -> enabled.put((int) id, new AesSiv(secret(name, key)));
+                case "ENABLED" -> enabled.put((int) id, cipher((int) id, secret(name, key)));
                 case "DISABLED", "DESTROYED" -> { }
                 default -> throw refusal(name + " has no valid status; set it to ENABLED or DISABLED");
             }
@@ -61,6 +71,20 @@ final class KeyFile {
             throw refusal("no key is ENABLED" + COPY);
         }
         return enabled;
+    }
+
+    /** Tink gets each key by itself, because it would refuse a file whose primary key is disabled. */
+    private static DeterministicAead cipher(int id, byte[] secret) {
+        try {
+            DeterministicAeadConfig.register();
+            var parameters = AesSivParameters.builder().setKeySizeBytes(KEY_BYTES).setVariant(Variant.TINK).build();
+            var key = AesSivKey.builder().setParameters(parameters).setIdRequirement(id)
+                    .setKeyBytes(SecretBytes.copyFrom(secret, InsecureSecretKeyAccess.get())).build();
+            return KeysetHandle.newBuilder().addEntry(KeysetHandle.importKey(key).makePrimary()).build()
+                    .getPrimitive(RegistryConfiguration.get(), DeterministicAead.class);
+        } catch (GeneralSecurityException e) {
+            throw new IllegalStateException("postrider.key-file needs AES-SIV, which Tink refuses in this JVM", e);
+        }
     }
 
     private Object parse(Json json) {

@@ -3,16 +3,19 @@ package io.github.postrider.spring.internal.decode;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.crypto.tink.DeterministicAead;
 import io.github.postrider.spring.internal.base.Failure;
+import io.github.postrider.spring.internal.base.Libraries;
 import io.github.postrider.spring.internal.base.json.Json;
 import java.nio.ByteBuffer;
-import java.util.Arrays;
+import java.security.GeneralSecurityException;
 import java.util.Base64;
 import java.util.List;
 import java.util.Map;
 import java.util.regex.MatchResult;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.springframework.util.Assert;
 
 /** Decrypts the fields that the relay's rules have encrypted. docs/reference/payloads.md has the format. */
 public final class Keyset {
@@ -25,12 +28,15 @@ public final class Keyset {
     private static final Pattern TOKEN = Pattern.compile(
             "\\{\\s*\"\\$encrypted\"\\s*:\\s*(" + STRING + ")\\s*}|(" + STRING + ")(\\s*:)?", Pattern.DOTALL);
     private static final int PREFIX_BYTES = 5;
+    private static final int TAG_BYTES = 16;
 
-    private final Map<Integer, AesSiv> enabled;
+    private final Map<Integer, DeterministicAead> enabled;
     private final Json json;
 
-    /** Reads a Tink keyset. */
+    /** Only this needs Tink, and the static methods do not. */
     public Keyset(String file, Json json) {
+        Assert.state(Libraries.TINK, "postrider.key-file is set, but the service has no Tink, which decrypts the "
+                + "fields; add the dependency com.google.crypto.tink:tink");
         this.json = json;
         enabled = new KeyFile(file).read(json);
     }
@@ -76,7 +82,7 @@ public final class Keyset {
         } catch (IllegalArgumentException e) {
             data = new byte[0];
         }
-        if (data.length <= PREFIX_BYTES + AesSiv.BLOCK || data[0] != 1) {
+        if (data.length <= PREFIX_BYTES + TAG_BYTES || data[0] != 1) {
             throw Failure.undecodable("an encrypted field is malformed");
         }
         int id = ByteBuffer.wrap(data).getInt(1);
@@ -84,11 +90,11 @@ public final class Keyset {
             throw Failure.undecodable(
                     "key " + Integer.toUnsignedString(id) + " is missing or disabled; deploy the current key file");
         }
-        byte[] ciphertext = Arrays.copyOfRange(data, PREFIX_BYTES, data.length);
         for (String eventId : eventIds) {
-            byte[] plain = enabled.get(id).decrypt(ciphertext, eventId.getBytes(UTF_8));
-            if (plain != null) {
-                return new String(plain, ISO_8859_1);
+            try {
+                return new String(enabled.get(id).decryptDeterministically(data, eventId.getBytes(UTF_8)), ISO_8859_1);
+            } catch (GeneralSecurityException e) {
+                continue; // It may have been encrypted for the next id.
             }
         }
         throw Failure.undecodable("a field was altered or was encrypted for another event id");

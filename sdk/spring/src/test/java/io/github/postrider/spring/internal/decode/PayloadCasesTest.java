@@ -13,6 +13,7 @@ import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonUnwrapped;
+import com.jayway.jsonpath.JsonPath;
 import io.github.postrider.spring.EventHandler.Event;
 import io.github.postrider.spring.PostriderHandler;
 import io.github.postrider.spring.Service;
@@ -28,8 +29,8 @@ import java.math.BigDecimal;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Instant;
+import java.util.Base64;
 import java.util.HashMap;
-import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -302,16 +303,19 @@ class PayloadCasesTest {
     }
 
     @Test
-    void decryptsTheExampleOfRfc5297AndNothingThatDiffersByABit() {
-        var hex = HexFormat.of();
-        var cipher = new AesSiv(hex.parseHex("fffefdfcfbfaf9f8f7f6f5f4f3f2f1f0f0f1f2f3f4f5f6f7f8f9fafbfcfdfeff"));
-        byte[] associated = hex.parseHex("101112131415161718191a1b1c1d1e1f2021222324252627");
-        byte[] ciphertext = hex.parseHex("85632d07c6e8f37f950acd320a2ecc9340c02b9690c4dc04daef7f6afe5c");
-        assertThat(cipher.decrypt(ciphertext, associated)).isEqualTo(hex.parseHex("112233445566778899aabbccddee"));
-        for (int bit = 0; bit < ciphertext.length * 8; bit++) {
-            byte[] altered = ciphertext.clone();
+    void decryptsWithAKeyThatIsNotThePrimaryOneAndNothingThatDiffersByABit(@TempDir Path directory) throws Exception {
+        String keys = Files.readString(Path.of(KEYS)).replace("\"primaryKeyId\": 1", "\"primaryKeyId\": 2");
+        context.getBean(Groups.class).topLevel().useKeys(Files.writeString(directory.resolve("k"), keys).toString());
+        var encrypted = cases().filter(it -> it.getName().equals("a decrypted value of the wrong type")).findFirst();
+        String value = ((String) encrypted.orElseThrow().getPayload().get("value")).replace("age", "id");
+        assertThat(handle("item", of(value))).isEqualTo(new Item("hush"));
+
+        String field = JsonPath.read(value, "id['$encrypted']");
+        for (int bit = 0; bit < Base64.getDecoder().decode(field).length * 8; bit++) {
+            byte[] altered = Base64.getDecoder().decode(field);
             altered[bit / 8] ^= (byte) (1 << bit % 8);
-            assertThat(cipher.decrypt(altered, associated)).isNull();
+            assertThat(reason("item", of(value.replace(field, Base64.getEncoder().encodeToString(altered)))))
+                    .contains(bit < 8 ? "malformed" : bit < 40 ? "is missing or disabled" : "was altered");
         }
     }
 
