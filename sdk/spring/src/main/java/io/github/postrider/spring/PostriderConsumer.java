@@ -5,6 +5,7 @@ import static java.util.stream.Collectors.joining;
 import io.github.postrider.spring.internal.base.Database;
 import io.github.postrider.spring.internal.base.GroupSettings;
 import io.github.postrider.spring.internal.base.Libraries;
+import io.github.postrider.spring.internal.base.json.Json;
 import io.github.postrider.spring.internal.base.tracing.Tracing;
 import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
 import io.github.postrider.spring.internal.inbox.Batches;
@@ -140,6 +141,7 @@ public final class PostriderConsumer implements SmartLifecycle {
         Assert.state(settings.isTopLevel() || !handlers.types().isEmpty(), () -> "the group " + settings.group()
                 + " has no handler; name it in a @PostriderHandler, or remove " + settings.prefix() + "*");
         Assert.state(Libraries.KAFKA, "postrider.group is set, but " + Libraries.NO_KAFKA);
+        context.getBean(Json.class).require(); // Even without a handler, it must read the marks of offsets.
         OtherListeners.requireApart(context, settings);
         int concurrency = Objects.requireNonNullElseGet(settings.concurrency(),
                 () -> listenerProperty("concurrency", Integer.class, 1));

@@ -8,6 +8,7 @@ import io.github.postrider.spring.internal.backlog.Partition;
 import io.github.postrider.spring.internal.backlog.Partition.Blocker;
 import io.github.postrider.spring.internal.backlog.Partition.Snapshot;
 import io.github.postrider.spring.internal.base.Failure;
+import io.github.postrider.spring.internal.position.Position;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -23,13 +24,11 @@ import org.apache.kafka.common.TopicPartition;
 /** Says what a partition waits for: in its offset's metadata, for the commands and the console, and in the status. */
 public final class Reports {
     public static final int METADATA_BYTES = 1024;
-    /** A replay waits for the group's members, so they must not wait for it. */
-    static final String AWAITS_ORIGINAL = ",\"awaits_original\":true";
     // A backlog is reported before a reader can take its offset for that of a consumer that hangs.
     private static final long STANDING_AFTER = Duration.ofSeconds(3).toNanos();
     // Such a name needs no escapes. Readers find any other in the record.
     private static final Pattern PLAIN = Pattern.compile("[\\w.:/@+= -]{1,100}");
-    private static final String PREFIX = "postrider waiting={";
+    private static final String PREFIX = Position.REPORT_PREFIX + "{";
 
     private Reports() {}
 
@@ -63,7 +62,7 @@ public final class Reports {
             String report = PREFIX + fields + "\"at\":\"" + now.truncatedTo(SECONDS) + "\",\"dead_letter_topic\":\""
                     + deadTopic + "\",\"partitions\":[{\"partition\":" + snapshot.oldest().partition.partition()
                     + ",\"keys\":" + (waiting.size() + snapshot.unlisted().reported())
-                    + (awaitsOriginal ? AWAITS_ORIGINAL : "")
+                    + (awaitsOriginal ? ",\"awaits_original\":true" : "")
                     + ",\"events\":[" + events + "]}]}";
             if (report.length() <= METADATA_BYTES || count == 0) {
                 return report;
@@ -83,6 +82,12 @@ public final class Reports {
         }));
         waits.sort(Comparator.comparing(Wait::topic).thenComparing(Wait::partition));
         return waits;
+    }
+
+    /** Whether a replay does. It then waits for the group's members, so they must not wait for it. */
+    static boolean awaitsOriginal(String metadata) {
+        return Position.report(metadata).get("partitions") instanceof List<?> partitions && partitions.stream()
+                .anyMatch(it -> it instanceof Map<?, ?> fields && Boolean.TRUE.equals(fields.get("awaits_original")));
     }
 
     private static String event(Blocker blocker, Instant now) {

@@ -74,7 +74,7 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
             var offsets = ends.keySet().stream().map(done::get).filter(Objects::nonNull).toList();
             return new ReplayWatch.Progress(ends.values().stream().mapToLong(end -> end.offset()).sum(),
                     offsets.stream().mapToLong(it -> it.offset()).sum(),
-                    offsets.stream().anyMatch(it -> it.metadata().contains(Reports.AWAITS_ORIGINAL)));
+                    offsets.stream().anyMatch(it -> Reports.awaitsOriginal(it.metadata())));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             return null;

@@ -1,6 +1,7 @@
 package io.github.postrider.spring.internal.position;
 
-import java.util.regex.Pattern;
+import io.github.postrider.spring.internal.base.json.Json;
+import java.util.Map;
 
 /** The rules for a partition's position: the offset before which this database has finished everything. */
 public final class Position {
@@ -11,13 +12,9 @@ public final class Position {
     public static final Row SINCE = new Row(STREAM_PREFIX + "*", "since");
 
     public static final String RESTORED = "the database has lost the partition's saved position, as after a restore";
+    /** In an offset's metadata, a JSON object follows this. */
+    public static final String REPORT_PREFIX = "postrider waiting=";
     private static final int MAX_STREAM = 255;
-    // The service may have no JSON library. Quotes are escaped within strings, so only fields match.
-    private static final Pattern REPORT = Pattern.compile("postrider waiting=\\{.*}\\x00?");
-    private static final Pattern POSITION = field("position", "(\\d{1,18})");
-    private static final Pattern ASSIGNED = field("assigned", "(\\d{1,18})");
-    private static final Pattern TOPIC_ID = field("topic_id", "\"(\\w+)\"");
-    private static final Pattern OWNED = field("owned", "true");
 
     /** Names a partition's row in inbox_watermarks. A recreated topic has another id, and so starts afresh. */
     public record Row(String stream, String key) {
@@ -47,16 +44,16 @@ public final class Position {
         STALE;
 
         public static Mark of(String metadata, long offset, String topicId) {
-            var position = POSITION.matcher(metadata);
-            boolean marked = position.find();
-            if (!REPORT.matcher(metadata).matches() || (marked && Long.parseLong(position.group(1)) != offset)) {
+            Map<?, ?> report = report(metadata);
+            long position = number(report.get("position"));
+            if (position != NONE && position != offset) {
                 return UNMARKED;
             }
-            var id = TOPIC_ID.matcher(metadata);
-            if (id.find() && !topicId.isEmpty() && !id.group(1).equals(topicId)) {
+            if (report.get("topic_id") instanceof String id && !id.isEmpty() && !topicId.isEmpty()
+                    && !id.equals(topicId)) {
                 return STALE;
             }
-            return marked ? SAVED : UNMARKED;
+            return position != NONE ? SAVED : UNMARKED;
         }
     }
 
@@ -91,8 +88,7 @@ public final class Position {
 
     /** Returns when an offset's owner got the partition, in Unix milliseconds, or 0. */
     public static long assigned(String metadata) {
-        var assigned = ASSIGNED.matcher(metadata);
-        return assigned.find() ? Long.parseLong(assigned.group(1)) : 0;
+        return Math.max(number(report(metadata).get("assigned")), 0);
     }
 
     /**
@@ -110,10 +106,16 @@ public final class Position {
     }
 
     public static boolean isOwned(String metadata) {
-        return OWNED.matcher(metadata).find();
+        return Boolean.TRUE.equals(report(metadata).get("owned"));
     }
 
-    private static Pattern field(String name, String value) {
-        return Pattern.compile("[{,] *\"" + name + "\": *" + value + " *[,}]");
+    /** Returns the fields of an offset's metadata, or none if it is unreadable. Python's client appends a NUL. */
+    public static Map<?, ?> report(String metadata) {
+        return metadata.startsWith(REPORT_PREFIX) ? Json.leadingObject(metadata.substring(REPORT_PREFIX.length()))
+                : Map.of();
+    }
+
+    private static long number(Object field) {
+        return field instanceof Integer || field instanceof Long ? Math.max(((Number) field).longValue(), NONE) : NONE;
     }
 }

@@ -26,6 +26,8 @@ import java.util.stream.Collectors;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.common.Uuid;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Compares the positions with the cases that the three languages share. */
 class PositionCasesTest {
@@ -48,6 +50,25 @@ class PositionCasesTest {
         String first = (String) marks.get(0).get("metadata");
         assertThat(Reports.plain("g.dead", Position.mark(7, Position.assigned(first), topicId(marks.get(0)))))
                 .isEqualTo(first);
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"\0", "\0\0", " ", "}", "{\"position\":8}"})
+    void whatFollowsAMarkIsIgnored(String rest) {
+        String metadata = "postrider waiting={ \"owned\" : true,\n\"assigned\":1799132400000,\"position\" : 7}" + rest;
+        assertThat(Mark.of(metadata, 7, "")).isEqualTo(Mark.SAVED);
+        assertThat(Position.assigned(metadata)).isEqualTo(1799132400000L);
+        assertThat(Position.isOwned(metadata)).isTrue();
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"", "null", "{\"position\":7,}", "{\"position\":7,\"at\":}", "{\"position\":7.5}",
+        "{\"position\":-7}", "{\"position\":18446744073709551623}", "{\"partitions\":[{\"position\":7}]}"})
+    void unreadableMarkCountsAsAnOperatorsSkip(String json) {
+        Mark mark = Mark.of("postrider waiting=" + json, 7, "");
+        assertThat(mark).isEqualTo(Mark.UNMARKED);
+        assertThat(Start.of(7, mark, 3, false, 0, 9)).isEqualTo(new Start(7, 7));
+        assertThat(Start.skips(7, mark, 3, 9)).isTrue();
     }
 
     @Test

@@ -43,6 +43,10 @@ public record Jackson2(ObjectMapper mapper, ObjectMapper copy, Checks checks) im
                 .registerModule(new SimpleModule("postrider").setSerializerModifier(checks)), checks);
     }
 
+    static Object leading(String text) throws IOException {
+        return PLAIN.readerFor(Object.class).without(DeserializationFeature.FAIL_ON_TRAILING_TOKENS).readValue(text);
+    }
+
     @Override
     public String foreignAnnotation(Class<?> type) {
         return mapper.findMixInClassFor(type) != null ? null : OtherJackson.annotation(type, 2, true);

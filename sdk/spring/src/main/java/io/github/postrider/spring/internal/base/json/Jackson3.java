@@ -44,6 +44,11 @@ public record Jackson3(ObjectMapper mapper, ObjectMapper copy, Checks checks) im
         return new Jackson3(mapper, copy, checks);
     }
 
+    static Object leading(String text) throws IOException {
+        return checked(() ->
+                PLAIN.readerFor(Object.class).without(DeserializationFeature.FAIL_ON_TRAILING_TOKENS).readValue(text));
+    }
+
     @Override
     public String foreignAnnotation(Class<?> type) {
         return mapper.deserializationConfig().findMixInClassFor(type) != null ? null

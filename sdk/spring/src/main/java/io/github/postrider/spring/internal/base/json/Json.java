@@ -97,6 +97,16 @@ public final class Json implements SmartInitializingSingleton {
         return Optional.ofNullable(all.get(usualName)).or(() -> all.values().stream().findFirst());
     }
 
+    /** Returns the object with which a text begins, or an empty one. It needs Jackson, but no mapper of the service. */
+    public static Map<?, ?> leadingObject(String text) {
+        try {
+            Object value = Libraries.JACKSON_2 ? Jackson2.leading(text) : Jackson3.leading(text);
+            return value instanceof Map<?, ?> object ? object : Map.of();
+        } catch (IOException e) {
+            return Map.of();
+        }
+    }
+
     public Mapper require() {
         return mapper.obtain().orElseThrow(() -> new IllegalStateException("the service has no JSON mapper; add "
                 + "spring-boot-starter-json on Boot 3, or spring-boot-starter-jackson on Boot 4"));
