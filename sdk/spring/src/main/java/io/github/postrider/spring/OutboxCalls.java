@@ -1,8 +1,8 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.internal.base.ClassFiles;
 import io.github.postrider.spring.internal.inbox.HandlerTransaction;
 import java.io.IOException;
-import java.io.InputStream;
 import java.io.UncheckedIOException;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
@@ -13,12 +13,11 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
-import org.springframework.asm.ClassReader;
-import org.springframework.asm.ClassVisitor;
-import org.springframework.asm.Handle;
-import org.springframework.asm.MethodVisitor;
-import org.springframework.asm.SpringAsmInfo;
-import org.springframework.asm.Type;
+import org.objectweb.asm.ClassVisitor;
+import org.objectweb.asm.Handle;
+import org.objectweb.asm.MethodVisitor;
+import org.objectweb.asm.Opcodes;
+import org.objectweb.asm.Type;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.scheduling.annotation.AbstractAsyncConfiguration;
 import org.springframework.scheduling.annotation.AsyncAnnotationBeanPostProcessor;
@@ -160,17 +159,14 @@ final class OutboxCalls {
 
     private static Collector read(Method method) {
         var code = new Collector();
-        Class<?> type = method.getDeclaringClass();
-        try (InputStream bytes = type.getResourceAsStream(ClassUtils.getClassFileName(type))) {
-            if (bytes != null) { // A generated class has no file.
-                new ClassReader(bytes).accept(new ClassVisitor(SpringAsmInfo.ASM_VERSION) {
-                    @Override
-                    public MethodVisitor visitMethod(int flags, String name, String descriptor, String s, String[] e) {
-                        return name.equals(method.getName()) && descriptor.equals(Type.getMethodDescriptor(method))
-                                ? code : null;
-                    }
-                }, ClassReader.SKIP_DEBUG);
-            }
+        try {
+            ClassFiles.visit(method.getDeclaringClass(), new ClassVisitor(Opcodes.ASM9) {
+                @Override
+                public MethodVisitor visitMethod(int flags, String name, String descriptor, String s, String[] e) {
+                    return name.equals(method.getName()) && descriptor.equals(Type.getMethodDescriptor(method))
+                            ? code : null;
+                }
+            });
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }
@@ -183,7 +179,7 @@ final class OutboxCalls {
         private final List<Handle> lambdas = new ArrayList<>();
 
         Collector() {
-            super(SpringAsmInfo.ASM_VERSION);
+            super(Opcodes.ASM9);
         }
 
         @Override

@@ -4,6 +4,7 @@ import com.fasterxml.jackson.annotation.JsonAnyGetter;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonUnwrapped;
+import io.github.postrider.spring.internal.base.ClassFiles;
 import io.github.postrider.spring.internal.base.Nullability;
 import io.github.postrider.spring.internal.base.json.Beans;
 import io.github.postrider.spring.internal.decode.Shape.Primitive;
@@ -22,10 +23,9 @@ import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
-import org.springframework.asm.ClassReader;
-import org.springframework.asm.ClassVisitor;
-import org.springframework.asm.FieldVisitor;
-import org.springframework.asm.SpringAsmInfo;
+import org.objectweb.asm.ClassVisitor;
+import org.objectweb.asm.FieldVisitor;
+import org.objectweb.asm.Opcodes;
 import org.springframework.beans.BeanUtils;
 import org.springframework.core.KotlinDetector;
 import org.springframework.core.MethodParameter;
@@ -86,19 +86,17 @@ record Bean(Class<?> type, Class<?> made, boolean canConstruct, Map<String, Memb
     /** Only the class file tells a literal, such as a version, from a generated id. */
     private static boolean isConstant(Field field) {
         var found = new AtomicBoolean(field.getType().isEnum());
-        Class<?> owner = field.getDeclaringClass();
-        try (var file = owner.getResourceAsStream(ClassUtils.getClassFileName(owner))) {
-            new ClassReader(file).accept(new ClassVisitor(SpringAsmInfo.ASM_VERSION) {
+        try {
+            return isFinal(field) && ClassFiles.visit(field.getDeclaringClass(), new ClassVisitor(Opcodes.ASM9) {
                 @Override
                 public FieldVisitor visitField(int access, String name, String kind, String generic, Object literal) {
                     found.compareAndSet(false, literal != null && name.equals(field.getName()));
                     return null;
                 }
-            }, ClassReader.SKIP_CODE);
+            }) && found.get();
         } catch (IOException e) {
             return false;
         }
-        return isFinal(field) && found.get();
     }
 
     private boolean belongsTo(Property property, Field field) {
