@@ -4,10 +4,12 @@ import jakarta.persistence.Entity;
 import jakarta.persistence.EntityListeners;
 import jakarta.persistence.Id;
 import jakarta.persistence.Table;
+import org.hibernate.annotations.FilterDef;
 import org.springframework.data.domain.AbstractAggregateRoot;
 
 @Entity
 @Table(name = "accounts")
+@FilterDef(name = "active", defaultCondition = "state = 'active'")
 @EntityListeners(AccountListener.class)
 public class Account extends AbstractAggregateRoot<Account> {
     @Id

@@ -225,6 +225,21 @@ class BatchTest {
         assertThat(effects()).containsExactly("a1", "b1", "c1");
     }
 
+    @ParameterizedTest
+    @MethodSource("jpaStacks")
+    void filterOfHibernatesSessionReachesNoOtherEvent(Stack stack) {
+        use(stack, id -> {
+            Session session = entities().unwrap(Session.class);
+            assertThat(session.getEnabledFilter("active")).isNull();
+            if (id.equals("b1")) {
+                session.enableFilter("active");
+            }
+        });
+        apply("a1", "b1", "c1");
+        assertThat(calls).containsExactly("a1", "b1", "a1", "b1", "c1");
+        assertThat(effects()).containsExactly("a1", "b1", "c1");
+    }
+
     @Test
     void followUpsHaveTheIdsOfTheirOwnCauses() {
         var event = OutboxEvent.of("A", "1", "Next", null);

@@ -5,11 +5,11 @@ import jakarta.persistence.PersistenceException;
 import jakarta.transaction.Synchronization;
 import java.util.ArrayDeque;
 import java.util.List;
+import java.util.Objects;
 import java.util.Queue;
 import java.util.stream.Collectors;
 import org.hibernate.Session;
 import org.hibernate.SessionEventListener;
-import org.hibernate.engine.spi.SessionImplementor;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.support.ResourceTransactionManager;
@@ -95,9 +95,9 @@ public final class HibernateSession {
 
     /** Returns what a handler can set for the rest of the session. Enabling a filter again makes another object. */
     public Object settings() {
-        var session = entities.unwrap(SessionImplementor.class);
-        var filters = session.getLoadQueryInfluencers().getEnabledFilterNames().stream()
-                .collect(Collectors.toMap(name -> name, session::getEnabledFilter));
+        var session = entities.unwrap(Session.class);
+        var filters = session.getSessionFactory().getDefinedFilterNames().stream().map(session::getEnabledFilter)
+                .filter(Objects::nonNull).collect(Collectors.toSet());
         return List.of(session.isDefaultReadOnly(), session.getHibernateFlushMode(), session.getCacheMode(), filters);
     }
 
