@@ -103,7 +103,7 @@ class FailureCasesTest {
         delivery.failure = new Failure(Kind.NO_ID, "");
         delivery.firstFailure = Instant.now();
         delivery.unapplied = true;
-        assertThat(DeadLetters.headers(Service.properties(OnFailure.SKIP), delivery)).extracting(Header::key)
+        assertThat(DeadLetters.of(Service.properties(OnFailure.SKIP), delivery).headers()).extracting(Header::key)
                 .isEqualTo(cases.read("dead_letter_headers"));
         assertThat(cases.<List<String>>read("classes")).containsOnly(
                 List.of(Kind.values()).stream().map(kind -> kind.deadLetterClass).toArray(String[]::new));

@@ -19,7 +19,6 @@ import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.header.Headers;
-import org.apache.kafka.common.header.internals.RecordHeaders;
 import org.slf4j.spi.LoggingEventBuilder;
 
 /** A record, what its headers say, and how far its attempts have got. */
@@ -121,7 +120,7 @@ public final class Delivery {
     void pack() {
         failure = null;
         packedHeaders = PackedHeaders.pack(record.headers());
-        record = with(new RecordHeaders());
+        record = with(PackedHeaders.empty());
     }
 
     void unpack() {

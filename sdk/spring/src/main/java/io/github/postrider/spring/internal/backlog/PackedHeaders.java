@@ -5,8 +5,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Collections;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.common.header.Headers;
-import org.apache.kafka.common.header.internals.RecordHeaders;
 
 /** Turns a record's headers into one array and back. As objects, they take more memory than a small event itself. */
 final class PackedHeaders {
@@ -23,11 +23,16 @@ final class PackedHeaders {
     }
 
     static Headers unpack(byte[] packed) {
-        var headers = new RecordHeaders();
+        var headers = empty();
         for (var parts = ByteBuffer.wrap(packed); parts.hasRemaining(); ) {
             headers.add(new String(next(parts), UTF_8), next(parts));
         }
         return headers;
+    }
+
+    /** The client has no public class for headers. */
+    static Headers empty() {
+        return new ConsumerRecord<>("", 0, 0, null, null).headers();
     }
 
     private static byte[] next(ByteBuffer parts) {

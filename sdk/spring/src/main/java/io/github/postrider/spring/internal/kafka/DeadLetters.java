@@ -11,7 +11,6 @@ import java.time.Instant;
 import java.util.concurrent.CompletableFuture;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.header.Headers;
-import org.apache.kafka.common.header.internals.RecordHeaders;
 import org.springframework.kafka.core.DefaultKafkaProducerFactory;
 import org.springframework.kafka.core.KafkaTemplate;
 
@@ -37,14 +36,13 @@ public final class DeadLetters {
     }
 
     CompletableFuture<?> send(Delivery delivery) {
-        var record = delivery.record;
-        Headers headers = headers(properties, delivery);
-        return template.send(new ProducerRecord<>(properties.deadTopic(), null, record.key(), record.value(), headers));
+        return template.send(of(properties, delivery));
     }
 
-    /** The commands recognize a consumer that parks keys by the order of these. */
-    public static Headers headers(GroupSettings properties, Delivery delivery) {
-        var headers = new RecordHeaders();
+    /** The commands recognize a consumer that parks keys by the order of the headers. */
+    public static ProducerRecord<byte[], byte[]> of(GroupSettings properties, Delivery delivery) {
+        var letter = new ProducerRecord<>(properties.deadTopic(), delivery.record.key(), delivery.record.value());
+        Headers headers = letter.headers();
         for (var header : delivery.record.headers()) {
             if (!header.key().startsWith("postrider_dead_") && !header.key().startsWith("postrider_origin_")) {
                 headers.add(header);
@@ -65,7 +63,7 @@ public final class DeadLetters {
         add(headers, "postrider_origin_unapplied", delivery.unapplied ? 1 : null);
         boolean skipped = delivery.superseded || properties.onFailure() == OnFailure.SKIP;
         add(headers, "postrider_origin_skipped", skipped ? 1 : null);
-        return headers;
+        return letter;
     }
 
     void close() {

@@ -19,6 +19,7 @@ import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.RecordDeserializationException;
 import org.apache.kafka.common.errors.SerializationException;
 import org.apache.kafka.common.header.Headers;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
@@ -39,9 +40,9 @@ final class Fetcher {
     private static final long STEP_BYTES = 512 << 10;
     // Something else may have filled the heap.
     private static final Duration READ_AGAIN = Duration.ofMinutes(1);
-    // Only the messages of the client's errors have the partition.
+    // Only the messages of these errors have the partition.
     private static final Pattern CULPRIT = Pattern.compile(
-            "(?:next record from|corrupt message .* topic-partition|deserializing \\w+ for partition) (\\S+)-(\\d+)");
+            "(?:next record from|corrupt message .* topic-partition) (\\S+)-(\\d+)");
 
     /** After an Error here, the client would pass over the record. After an exception, it stays there. */
     static final class Bytes extends ByteArrayDeserializer {
@@ -165,7 +166,8 @@ final class Fetcher {
     /** Stops the partition that the exception names, or returns false. */
     private boolean stop(KafkaException exception) {
         var named = CULPRIT.matcher(String.valueOf(exception.getMessage()));
-        var partition = named.find() ? new TopicPartition(named.group(1), Integer.parseInt(named.group(2))) : null;
+        TopicPartition partition = exception instanceof RecordDeserializationException record ? record.topicPartition()
+                : named.find() ? new TopicPartition(named.group(1), Integer.parseInt(named.group(2))) : null;
         long offset = partition == null || isStopped(partition) ? Position.NONE : next(partition);
         if (offset == Position.NONE) {
             return false;

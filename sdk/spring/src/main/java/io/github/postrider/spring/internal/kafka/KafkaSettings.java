@@ -108,6 +108,8 @@ public record KafkaSettings(Map<String, Object> consumer, Map<String, Object> pr
         config.putIfAbsent("fetch.max.wait.ms", 100);
         // The client finds new partitions only when it refreshes its metadata.
         config.putIfAbsent("metadata.max.age.ms", 10_000);
+        // The client's own default is to become the newer protocol.
+        config.putIfAbsent("group.protocol", "classic");
         // Under the newer group protocol, the broker sets the timeout and the client refuses one.
         if (!"consumer".equalsIgnoreCase(String.valueOf(config.get("group.protocol")))
                 && !config.containsKey("heartbeat.interval.ms")) {

@@ -1,5 +1,7 @@
 package io.github.postrider.spring.internal.kafka;
 
+import static org.springframework.util.ReflectionUtils.invokeMethod;
+
 import io.github.postrider.spring.internal.backlog.Backlog;
 import io.github.postrider.spring.internal.backlog.Delivery;
 import io.github.postrider.spring.internal.backlog.Partition.Snapshot;
@@ -24,6 +26,7 @@ import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.OffsetMetadataTooLarge;
 import org.slf4j.Logger;
+import org.springframework.util.ClassUtils;
 
 /**
  * One membership of the consumer group: its rebalances and offsets. Only the polling thread calls it.
@@ -39,6 +42,8 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     // A revocation waits this long for running handlers, so that the next owner does not repeat their events.
     private static final Duration REVOKE_GRACE = Duration.ofSeconds(3);
     private static final Duration KAFKA_TIMEOUT = Duration.ofSeconds(5);
+    // Newer clients deprecate the method that takes a timeout, and 3.9 lacks this class.
+    private static final String CLOSE_OPTIONS = "org.apache.kafka.clients.consumer.CloseOptions";
     private static final String JOINING = "it has not joined its group yet";
 
     /** What an offset's metadata has. It has less each time that the broker refuses it as too long. */
@@ -267,6 +272,12 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     public void close() {
         closing = true;
         backlog.dropAll();
-        consumer.close(closeTimeout);
+        if (!ClassUtils.isPresent(CLOSE_OPTIONS, Consumer.class.getClassLoader())) {
+            consumer.close(closeTimeout);
+            return;
+        }
+        Class<?> type = ClassUtils.resolveClassName(CLOSE_OPTIONS, Consumer.class.getClassLoader());
+        Object options = invokeMethod(ClassUtils.getMethod(type, "timeout", Duration.class), null, closeTimeout);
+        invokeMethod(ClassUtils.getMethod(Consumer.class, "close", type), consumer, options);
     }
 }

@@ -243,7 +243,7 @@ class PayloadCasesTest {
 
     private static String letterReason(Delivery delivery) {
         delivery.failure = Failure.of(catchThrowable(() -> handle("number", delivery)));
-        var headers = DeadLetters.headers(Service.properties(OnFailure.DEAD_LETTER), delivery);
+        var headers = DeadLetters.of(Service.properties(OnFailure.DEAD_LETTER), delivery).headers();
         return new String(headers.lastHeader("postrider_dead_reason").value(), UTF_8);
     }
 
