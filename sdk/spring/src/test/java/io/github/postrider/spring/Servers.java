@@ -57,7 +57,7 @@ public final class Servers {
         return "spring_" + UUID.randomUUID().toString().substring(0, 8);
     }
 
-    static Scratch create(Database kind) {
+    public static Scratch create(Database kind) {
         return create(kind, kind.name(), uniqueName());
     }
 

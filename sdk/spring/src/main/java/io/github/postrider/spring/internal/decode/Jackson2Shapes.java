@@ -30,8 +30,9 @@ record Jackson2Shapes(Jackson2 jackson) implements Shapes.Source {
         } else if (subtypes != null && typeId == null) {
             return Shape.subtypes(type.getRawClass(), subtypes.getPropertyName());
         }
-        return shape(context, subtypes == null || typeId.equals(Shape.ITSELF) ? type
-                : subtypes.getTypeIdResolver().typeFromId(context, typeId));
+        JavaType concrete = subtypes == null || typeId.equals(Shape.ITSELF) ? type
+                : Shapes.subtype(() -> subtypes.getTypeIdResolver().typeFromId(context, typeId));
+        return concrete == null ? Shape.of(Shape.Kind.OTHER, type.getRawClass()) : shape(context, concrete);
     }
 
     private Shape shape(DeserializationContext context, JavaType type) throws IOException {

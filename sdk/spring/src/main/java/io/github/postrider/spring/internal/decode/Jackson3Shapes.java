@@ -42,8 +42,9 @@ record Jackson3Shapes(Jackson3 jackson, ObjectMapper copy) implements Shapes.Sou
         } else if (subtypes != null && typeId == null) {
             return Shape.subtypes(type.getRawClass(), subtypes.getPropertyName());
         }
-        return shape(context, subtypes == null || typeId.equals(Shape.ITSELF) ? type
-                : subtypes.getTypeIdResolver().typeFromId(context, typeId));
+        JavaType concrete = subtypes == null || typeId.equals(Shape.ITSELF) ? type
+                : Shapes.subtype(() -> subtypes.getTypeIdResolver().typeFromId(context, typeId));
+        return concrete == null ? Shape.of(Shape.Kind.OTHER, type.getRawClass()) : shape(context, concrete);
     }
 
     private Shape shape(DeserializationContext context, JavaType type) {

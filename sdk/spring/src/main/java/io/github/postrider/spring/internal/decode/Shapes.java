@@ -7,7 +7,10 @@ import io.github.postrider.spring.internal.base.json.Json;
 import java.io.IOException;
 import java.lang.reflect.Type;
 import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Supplier;
 import org.springframework.core.NestedExceptionUtils;
 import org.springframework.util.function.SingletonSupplier;
 
@@ -27,9 +30,22 @@ public final class Shapes {
     private final Map<Subtype, Shape> shapes = new ConcurrentHashMap<>();
 
     public Shapes(Json json) {
-        this.json = json;
-        source = SingletonSupplier.of(() -> Libraries.JACKSON_2 && json.require() instanceof Jackson2 two
+        this(json, () -> Libraries.JACKSON_2 && json.require() instanceof Jackson2 two
                 ? new Jackson2Shapes(two) : new Jackson3Shapes((Jackson3) json.require()));
+    }
+
+    Shapes(Json json, Supplier<Source> source) {
+        this.json = json;
+        this.source = SingletonSupplier.of(source);
+    }
+
+    /** Returns null for an id that the resolver refuses. It may be the service's own, and throw anything. */
+    static <T> T subtype(Callable<T> resolver) {
+        try {
+            return resolver.call();
+        } catch (Exception e) {
+            return null;
+        }
     }
 
     /** An id that names no subtype is not remembered, because it comes from a record. Reading reports it. */
@@ -44,9 +60,9 @@ public final class Shapes {
                 shape = other == null ? shape
                         : Shape.faulty(shape.type(), shape.type().getSimpleName() + " " + other);
             } catch (IOException | RuntimeException e) {
-                boolean isDefinition = typeId == null || typeId.equals(Shape.ITSELF);
-                shape = Shape.faulty(Void.class,
-                        isDefinition ? NestedExceptionUtils.getMostSpecificCause(e).getMessage() : null);
+                // Without a fault, a change in Jackson's implementation classes would silently end the checks.
+                Throwable cause = NestedExceptionUtils.getMostSpecificCause(e);
+                shape = Shape.faulty(Void.class, Objects.toString(cause.getMessage(), "Jackson fails with " + cause));
             }
             if (typeId == null || shape.kind() == Shape.Kind.BEAN && shapes.size() < MAX_SHAPES) {
                 shapes.put(key, shape);
