@@ -37,9 +37,10 @@ import org.springframework.util.ReflectionUtils;
  *
  * @param made the class that takes the values, which is the type or its builder
  * @param written the getter or field of each member, or null if the type is not written as an object
- * @param omitsZero whether the mapper leaves out default values
+ * @param included which values the mapper writes
  */
-record Bean(Class<?> type, Class<?> made, boolean canConstruct, Map<String, Member> written, boolean omitsZero) {
+record Bean(Class<?> type, Class<?> made, boolean canConstruct, Map<String, Member> written,
+        JsonInclude.Include included) {
     String fault(Map<String, Property> read) {
         if (written == null || type.getName().startsWith("java.")) {
             return null;
@@ -109,8 +110,9 @@ record Bean(Class<?> type, Class<?> made, boolean canConstruct, Map<String, Memb
     Primitive primitive(Property property, List<Property> all) {
         Field field = fieldOf(property);
         boolean isIgnored = field == null && Beans.has(type, property.name());
-        boolean isOptional = property.raw() == boolean.class || omitsZero || isIgnored
-                || leavesOutZero(Beans.find(type, JsonInclude.class)) || field != null && Beans.annotations(field)
+        boolean isOptional = property.raw() == boolean.class || included == JsonInclude.Include.NON_DEFAULT
+                || isIgnored || leavesOutZero(Beans.find(type, JsonInclude.class))
+                || field != null && Beans.annotations(field)
                         .anyMatch(it -> Nullability.marks(it) || leavesOutZero(it) || Beans.isWriteOnly(it));
         Predicate<Property> isParameter = it -> it.member() instanceof Executable && fieldOf(it) == null;
         Predicate<Property> isAssigned = it -> it.member() instanceof Field f && !Modifier.isPublic(f.getModifiers());

@@ -1,6 +1,5 @@
 package io.github.postrider.spring.internal.decode;
 
-import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -37,12 +36,10 @@ record Jackson2Shapes(Jackson2 jackson) implements Shapes.Source {
 
     private Shape shape(DeserializationContext context, JavaType type) throws IOException {
         var reader = context.findContextualValueDeserializer(type, null);
-        if (type.isContainerType() && reader.getClass().getName().startsWith("com.fasterxml.")) {
-            return Shape.container(type.getRawClass(), type.isMapLikeType(), type.getContentType());
-        }
         Class<?> raw = type.getRawClass();
         if (!(reader instanceof BeanDeserializerBase bean) || bean.getValueInstantiator().canCreateUsingDelegate()) {
-            return Shape.readBy(reader.getClass(), raw);
+            return Shape.readBy(reader.getClass(), raw, type.isMapLikeType(),
+                    type.isContainerType() ? type.getContentType() : null);
         }
         var properties = new ArrayList<Shape.Property>();
         bean.properties().forEachRemaining(it -> properties.add(Shape.Property.of(it.getName(),
@@ -53,7 +50,7 @@ record Jackson2Shapes(Jackson2 jackson) implements Shapes.Source {
         var maker = bean.getValueInstantiator();
         var included = jackson.mapper().getSerializationConfig().getDefaultPropertyInclusion(raw).getValueInclusion();
         return Shape.bean(new Bean(raw, maker.getValueClass(),
-                maker.canCreateUsingDefault() || maker.canCreateFromObjectWith(), jackson.checks().written.get(raw),
-                included == JsonInclude.Include.NON_DEFAULT), properties, bean.isCaseInsensitive());
+                maker.canCreateUsingDefault() || maker.canCreateFromObjectWith(), jackson.written().of(raw), included),
+                properties, bean.isCaseInsensitive());
     }
 }

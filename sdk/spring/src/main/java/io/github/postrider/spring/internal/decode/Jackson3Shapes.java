@@ -1,6 +1,5 @@
 package io.github.postrider.spring.internal.decode;
 
-import com.fasterxml.jackson.annotation.JsonInclude;
 import io.github.postrider.spring.internal.base.json.Jackson3;
 import java.io.IOException;
 import java.lang.reflect.Type;
@@ -49,12 +48,10 @@ record Jackson3Shapes(Jackson3 jackson, ObjectMapper copy) implements Shapes.Sou
 
     private Shape shape(DeserializationContext context, JavaType type) {
         var reader = context.findContextualValueDeserializer(type, null);
-        if (type.isContainerType() && reader.getClass().getName().startsWith("tools.jackson.")) {
-            return Shape.container(type.getRawClass(), type.isMapLikeType(), type.getContentType());
-        }
         Class<?> raw = type.getRawClass();
         if (!(reader instanceof BeanDeserializerBase bean) || bean.getValueInstantiator().canCreateUsingDelegate()) {
-            return Shape.readBy(reader.getClass(), raw);
+            return Shape.readBy(reader.getClass(), raw, type.isMapLikeType(),
+                    type.isContainerType() ? type.getContentType() : null);
         }
         var properties = new ArrayList<Shape.Property>();
         bean.properties().forEachRemaining(it -> properties.add(Shape.Property.of(it.getName(),
@@ -65,8 +62,8 @@ record Jackson3Shapes(Jackson3 jackson, ObjectMapper copy) implements Shapes.Sou
         var maker = bean.getValueInstantiator();
         var included = copy.serializationConfig().getDefaultPropertyInclusion(raw).getValueInclusion();
         return Shape.bean(new Bean(raw, maker.getValueClass(),
-                maker.canCreateUsingDefault() || maker.canCreateFromObjectWith(), jackson.checks().written.get(raw),
-                included == JsonInclude.Include.NON_DEFAULT), properties, bean.isCaseInsensitive());
+                maker.canCreateUsingDefault() || maker.canCreateFromObjectWith(), jackson.written().of(raw), included),
+                properties, bean.isCaseInsensitive());
     }
 
     private static final class Describer extends ValueDeserializer<Shape> {

@@ -65,10 +65,6 @@ public record Shape(Kind kind, Class<?> type, Map<String, Property> properties, 
         return new Shape(Kind.BEAN, bean.type(), byName, primitives, null, null, bean.fault(byName));
     }
 
-    static Shape container(Class<?> type, boolean isMap, Type items) {
-        return new Shape(isMap ? Kind.MAP : Kind.LIST, type, Map.of(), List.of(), items, null, null);
-    }
-
     static Shape subtypes(Class<?> type, String typeProperty) {
         return new Shape(Kind.SUBTYPES, type, Map.of(), List.of(), null, typeProperty, null);
     }
@@ -77,8 +73,11 @@ public record Shape(Kind kind, Class<?> type, Map<String, Property> properties, 
         return new Shape(kind, type, Map.of(), List.of(), null, null, null);
     }
 
-    /** Takes the class of a deserializer that is neither a bean's nor a container's. */
-    static Shape readBy(Class<?> reader, Class<?> type) {
+    /** Takes the class of a deserializer that is not a bean's. The items are null unless the type is a container. */
+    static Shape readBy(Class<?> reader, Class<?> type, boolean isMap, Type items) {
+        if (items != null && reader.getName().matches("(tools\\.jackson|com\\.fasterxml)\\..*")) {
+            return new Shape(isMap ? Kind.MAP : Kind.LIST, type, Map.of(), List.of(), items, null, null);
+        }
         if (reader.getSimpleName().equals("AbstractDeserializer")) {
             return faulty(type, type.getSimpleName() + " is abstract; give it @JsonTypeInfo and @JsonSubTypes");
         }

@@ -16,18 +16,15 @@ import com.fasterxml.jackson.databind.ser.BeanSerializerModifier;
 import com.fasterxml.jackson.databind.ser.std.BeanSerializerBase;
 import com.fasterxml.jackson.databind.ser.std.ToEmptyObjectSerializer;
 import java.io.IOException;
-import java.lang.reflect.Member;
 import java.lang.reflect.Type;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Optional;
-import java.util.concurrent.ConcurrentHashMap;
 import org.springframework.beans.factory.ListableBeanFactory;
 
 /** The mapper of Boot 3. Its copy refuses to lose data. */
-public record Jackson2(ObjectMapper mapper, ObjectMapper copy, Checks checks) implements Json.Mapper {
+public record Jackson2(ObjectMapper mapper, ObjectMapper copy, WrittenMembers written) implements Json.Mapper {
     private static final ObjectMapper PLAIN = new ObjectMapper();
 
     static Optional<Json.Mapper> find(ListableBeanFactory beans) {
@@ -40,7 +37,7 @@ public record Jackson2(ObjectMapper mapper, ObjectMapper copy, Checks checks) im
         var checks = new Checks();
         // The method copy refuses a subclass that does not override it.
         return new Jackson2(mapper, new Copy(mapper).disable(SerializationFeature.FAIL_ON_EMPTY_BEANS)
-                .registerModule(new SimpleModule("postrider").setSerializerModifier(checks)), checks);
+                .registerModule(new SimpleModule("postrider").setSerializerModifier(checks)), checks.written);
     }
 
     static Object leading(String text) throws IOException {
@@ -108,25 +105,18 @@ public record Jackson2(ObjectMapper mapper, ObjectMapper copy, Checks checks) im
         }
     }
 
-    public static final class Checks extends BeanSerializerModifier {
+    private static final class Checks extends BeanSerializerModifier {
         private static final long serialVersionUID = 1;
-        public final transient Map<Class<?>, Map<String, Member>> written = new ConcurrentHashMap<>();
+        private final transient WrittenMembers written = new WrittenMembers(2);
 
         @Override
         public JsonSerializer<?> modifySerializer(
                 SerializationConfig config, BeanDescription bean, JsonSerializer<?> usual) {
             Class<?> type = bean.getBeanClass();
-            boolean hasMixIn = config.findMixInClassFor(type) != null;
-            String loss = hasMixIn ? null : OtherJackson.annotation(type, 2, false);
-            if (usual instanceof BeanSerializerBase || usual instanceof ToEmptyObjectSerializer) {
-                var members = new LinkedHashMap<String, Member>();
-                usual.properties().forEachRemaining(it ->
-                        members.put(it.getName(), it.getMember() == null ? null : it.getMember().getMember()));
-                members.values().removeIf(Objects::isNull);
-                written.put(type, members);
-                loss = loss != null ? loss
-                        : Beans.loss(type, members.values(), hasMixIn || bean.findAnyGetter() != null);
-            }
+            boolean isObject = usual instanceof BeanSerializerBase || usual instanceof ToEmptyObjectSerializer;
+            String loss = written.check(type, isObject ? usual.properties() : null, it -> it.getName(),
+                    it -> it.getMember() == null ? null : it.getMember().getMember(),
+                    config.findMixInClassFor(type) != null, () -> bean.findAnyGetter() != null);
             if (loss != null) {
                 return new Refusal(loss);
             }

@@ -1,14 +1,11 @@
 package io.github.postrider.spring.internal.base.json;
 
 import java.io.IOException;
-import java.lang.reflect.Member;
 import java.lang.reflect.Type;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Optional;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 import org.springframework.beans.factory.ListableBeanFactory;
 import tools.jackson.core.JacksonException;
@@ -29,7 +26,7 @@ import tools.jackson.databind.ser.bean.BeanSerializerBase;
 import tools.jackson.databind.ser.std.ToEmptyObjectSerializer;
 
 /** The mapper of Boot 4. Its copy refuses to lose data, and sets final fields as Jackson 2 does. */
-public record Jackson3(ObjectMapper mapper, ObjectMapper copy, Checks checks) implements Json.Mapper {
+public record Jackson3(ObjectMapper mapper, ObjectMapper copy, WrittenMembers written) implements Json.Mapper {
     private static final ObjectMapper PLAIN = new ObjectMapper();
 
     static Optional<Json.Mapper> find(ListableBeanFactory beans) {
@@ -41,7 +38,7 @@ public record Jackson3(ObjectMapper mapper, ObjectMapper copy, Checks checks) im
         var checks = new Checks();
         var module = new SimpleModule("postrider").setSerializerModifier(checks);
         var copy = mapper.rebuild().enable(MapperFeature.ALLOW_FINAL_FIELDS_AS_MUTATORS).addModule(module).build();
-        return new Jackson3(mapper, copy, checks);
+        return new Jackson3(mapper, copy, checks.written);
     }
 
     static Object leading(String text) throws IOException {
@@ -113,25 +110,18 @@ public record Jackson3(ObjectMapper mapper, ObjectMapper copy, Checks checks) im
         }
     }
 
-    public static final class Checks extends ValueSerializerModifier {
+    private static final class Checks extends ValueSerializerModifier {
         private static final long serialVersionUID = 1;
-        public final transient Map<Class<?>, Map<String, Member>> written = new ConcurrentHashMap<>();
+        private final transient WrittenMembers written = new WrittenMembers(3);
 
         @Override
         public ValueSerializer<?> modifySerializer(
                 SerializationConfig config, BeanDescription.Supplier bean, ValueSerializer<?> usual) {
             Class<?> type = bean.getBeanClass();
-            boolean hasMixIn = config.findMixInClassFor(type) != null;
-            String loss = hasMixIn ? null : OtherJackson.annotation(type, 3, false);
-            if (usual instanceof BeanSerializerBase || usual instanceof ToEmptyObjectSerializer) {
-                var members = new LinkedHashMap<String, Member>();
-                usual.properties().forEachRemaining(it ->
-                        members.put(it.getName(), it.getMember() == null ? null : it.getMember().getMember()));
-                members.values().removeIf(Objects::isNull);
-                written.put(type, members);
-                loss = loss != null ? loss
-                        : Beans.loss(type, members.values(), hasMixIn || bean.get().findAnyGetter() != null);
-            }
+            boolean isObject = usual instanceof BeanSerializerBase || usual instanceof ToEmptyObjectSerializer;
+            String loss = written.check(type, isObject ? usual.properties() : null, it -> it.getName(),
+                    it -> it.getMember() == null ? null : it.getMember().getMember(),
+                    config.findMixInClassFor(type) != null, () -> bean.get().findAnyGetter() != null);
             if (loss != null) {
                 return new Refusal(loss);
             }
