@@ -15,16 +15,18 @@ import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnSingleCandidate;
-import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.sql.init.dependency.DependsOnDatabaseInitialization;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.ImportRuntimeHints;
+import org.springframework.context.support.PropertySourcesPlaceholderConfigurer;
+import org.springframework.core.env.ConfigurableEnvironment;
 
 /** Provides the {@link Outbox}, and {@link TestEvents} in tests. The test slices for databases load it too. */
 @AutoConfiguration(afterName = {
     "org.springframework.boot.autoconfigure.jdbc.DataSourceAutoConfiguration",
     "org.springframework.boot.jdbc.autoconfigure.DataSourceAutoConfiguration"})
-@EnableConfigurationProperties(PostriderProperties.class)
+@ImportRuntimeHints(Settings.Hints.class)
 public final class PostriderAutoConfiguration {
     PostriderAutoConfiguration() {}
 
@@ -39,6 +41,12 @@ public final class PostriderAutoConfiguration {
     }
 
     @Bean
+    Settings postriderSettings(ConfigurableEnvironment environment,
+            ObjectProvider<PropertySourcesPlaceholderConfigurer> placeholders) {
+        return Settings.of(environment, placeholders.getIfUnique());
+    }
+
+    @Bean
     Json postriderJson(ApplicationContext context) {
         return new Json(context);
     }
@@ -49,23 +57,25 @@ public final class PostriderAutoConfiguration {
     }
 
     @Bean
-    Groups postriderGroups(PostriderProperties properties, Json json, ConfigurableListableBeanFactory beans) {
-        return new Groups(properties.groups(), json, beans);
+    Groups postriderGroups(Settings settings, Json json, ConfigurableListableBeanFactory beans) {
+        return new Groups(settings.groups(), json, beans);
     }
 
     @Bean
     @ConditionalOnSingleCandidate(DataSource.class)
     Outbox postriderOutbox(DataSource dataSource, Json json, Tracing tracing, ObjectProvider<Schema> schema,
-            PostriderProperties properties) {
+            Settings settings) {
         // Depending on the schema would make a cycle of an entity listener, the outbox and JPA's own initialization.
         Runnable createTables = () -> schema.getObject().afterSingletonsInstantiated();
-        return new Outbox(dataSource, json, tracing, createTables, properties.schema(), "outbox_events", null);
+        return new Outbox(dataSource, json, tracing, createTables, settings.properties().schema(), "outbox_events",
+                null);
     }
 
     @Bean
     @ConditionalOnSingleCandidate(DataSource.class)
     @DependsOnDatabaseInitialization
-    Schema postriderSchema(DataSource dataSource, PostriderProperties properties) {
+    Schema postriderSchema(DataSource dataSource, Settings settings) {
+        var properties = settings.properties();
         return new Schema(dataSource, properties.initializeSchema(), properties.schema(), properties.payloadType());
     }
 

@@ -143,14 +143,14 @@ public final class PostriderConsumer implements SmartLifecycle {
         Assert.state(Libraries.KAFKA, "postrider.group is set, but " + Libraries.NO_KAFKA);
         context.getBean(Json.class).require(); // Even without a handler, it must read the marks of offsets.
         OtherListeners.requireApart(context, settings);
-        int concurrency = Objects.requireNonNullElseGet(settings.concurrency(),
+        int concurrency = Objects.requireNonNullElseGet(settings.options().concurrency(),
                 () -> listenerProperty("concurrency", Integer.class, 1));
         Assert.state(concurrency > 0, "spring.kafka.listener.concurrency must be at least 1");
         List<Outbox> outboxes = context.getBeanProvider(Outbox.class).stream().toList();
         var inbox = new Inbox(settings, dataSource, TransactionManagers.of(dataSource, context), handlers,
                 database -> outboxes.forEach(outbox -> outbox.describe(dataSource, database)));
         var kafka = KafkaSettings.of(context, settings);
-        handlers.useKeys(settings.keyFile());
+        handlers.useKeys(settings.options().keyFile());
         Metrics own = metrics.computeIfAbsent(settings.group(),
                 group -> Libraries.MICROMETER ? MicrometerMetrics.of(context, group) : new Metrics());
         Admission admission = admissions.computeIfAbsent(settings.group(), group -> new Admission(settings));

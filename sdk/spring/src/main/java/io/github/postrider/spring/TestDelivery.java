@@ -6,8 +6,9 @@ import io.github.postrider.spring.TableEvents.Row;
 import io.github.postrider.spring.internal.backlog.Delivery;
 import io.github.postrider.spring.internal.base.Database;
 import io.github.postrider.spring.internal.base.Failure;
+import io.github.postrider.spring.internal.base.GroupOptions;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.GroupSettings;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
 import io.github.postrider.spring.internal.base.Sql;
 import io.github.postrider.spring.internal.base.tracing.Tracing;
 import io.github.postrider.spring.internal.base.transaction.DatabaseTransaction;
@@ -36,9 +37,9 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
     boolean apply(Row row) {
         var delivery = new Delivery(recordOf(row), null);
         // A consumer that holds looks for no parked keys, of which a test has none.
-        var properties = new GroupSettings(handlers.settings.prefix(), group, Set.of("test"), false, Set.of(),
-                OnFailure.HOLD, Duration.ZERO, Duration.ZERO, false, null, null, 1, null, null,
-                handlers.settings.schema());
+        var options = new GroupOptions(Set.of("test"), false, Set.of(), OnFailure.HOLD, Duration.ZERO, Duration.ZERO,
+                false, null, null, 1, null, null);
+        var properties = new GroupSettings(handlers.settings.prefix(), group, options, handlers.settings.schema());
         var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers, it -> {});
         var attempt = new Attempt(inbox, delivery);
         try {

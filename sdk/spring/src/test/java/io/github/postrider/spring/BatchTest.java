@@ -10,8 +10,9 @@ import io.github.postrider.spring.internal.backlog.Delivery;
 import io.github.postrider.spring.internal.backlog.Policy;
 import io.github.postrider.spring.internal.base.Database;
 import io.github.postrider.spring.internal.base.Failure;
+import io.github.postrider.spring.internal.base.GroupOptions;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.GroupSettings;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
 import io.github.postrider.spring.internal.base.InboxSchema;
 import io.github.postrider.spring.internal.base.tracing.Tracing;
 import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
@@ -317,9 +318,9 @@ class BatchTest {
             service.jdbc().update("INSERT INTO effects (name) VALUES (?)", event.id());
             action.accept(event.id());
         };
-        var settings = new GroupSettings("", "group", Set.of("events"), false, Set.of("Ignored"), OnFailure.DEAD_LETTER,
-                Duration.ofMinutes(1), Duration.ofMinutes(1), false, null, null, 100, null, null,
-                new InboxSchema(null));
+        var options = new GroupOptions(Set.of("events"), false, Set.of("Ignored"), OnFailure.DEAD_LETTER,
+                Duration.ofMinutes(1), Duration.ofMinutes(1), false, null, null, 100, null, null);
+        var settings = new GroupSettings("", "group", options, new InboxSchema(null));
         DataSource dataSource = service.bean(DataSource.class);
         Handlers handlers = service.bean(Groups.class).topLevel();
         Tracing tracing = service.bean(Tracing.class);

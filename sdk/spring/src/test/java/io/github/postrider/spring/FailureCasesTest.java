@@ -10,7 +10,8 @@ import io.github.postrider.spring.internal.backlog.Partition;
 import io.github.postrider.spring.internal.backlog.Policy;
 import io.github.postrider.spring.internal.base.Failure;
 import io.github.postrider.spring.internal.base.Failure.Kind;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.inbox.Metrics;
 import io.github.postrider.spring.internal.inbox.MicrometerMetrics;
 import io.github.postrider.spring.internal.inbox.ParkedTable;
@@ -111,7 +112,7 @@ class FailureCasesTest {
 
     @Test
     void limitsAreTheSharedOnes() {
-        var defaults = new Binder().bindOrCreate("postrider", PostriderProperties.class);
+        var defaults = new Binder().bindOrCreate("postrider", GroupOptions.class);
         Map.<String, Number>ofEntries(
                 Map.entry("retry_seconds", defaults.retryFor().toSeconds()),
                 Map.entry("first_pause_milliseconds", Policy.FIRST_PAUSE.toMillis()),

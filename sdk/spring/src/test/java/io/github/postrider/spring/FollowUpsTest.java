@@ -10,7 +10,7 @@ import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
 import io.github.postrider.spring.internal.backlog.Delivery;
 import io.github.postrider.spring.internal.base.Database;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.json.Json;
 import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
 import io.github.postrider.spring.internal.inbox.Attempt;

@@ -3,9 +3,11 @@ package io.github.postrider.spring;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.api.Assertions.tuple;
 
 import io.github.postrider.spring.Service.Script;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
+import io.github.postrider.spring.internal.base.GroupSettings;
 import io.github.postrider.spring.internal.inbox.Groups;
 import io.github.postrider.spring.test.TestEvents;
 import java.io.IOException;
@@ -21,11 +23,15 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.beans.factory.support.DefaultListableBeanFactory;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.source.MapConfigurationPropertySource;
 import org.springframework.context.event.EventListener;
+import org.springframework.context.support.PropertySourcesPlaceholderConfigurer;
+import org.springframework.core.env.StandardEnvironment;
 import org.springframework.core.env.SystemEnvironmentPropertySource;
+import org.springframework.util.StringUtils;
 
 @Tag("wide")
 class GroupsTest extends OnKafka {
@@ -89,19 +95,42 @@ class GroupsTest extends OnKafka {
 
     @Test
     void groupInheritsOnlyWhatCannotLoseAnEvent() {
-        var source = new MapConfigurationPropertySource(Map.of("p.group", "a", "p.topics", "t", "p.retry-for", "1m",
-                "p.on-failure", "skip", "p.ignored-types", "*", "p.start", "latest", "p.continue-on-loss", "true",
-                "p.consumers[b.c].topics", "u", "p.consumers[b.c].unknown-type-for", "5"));
-        assertThat(new Binder(source).bindOrCreate("p", PostriderProperties.class).groups().get(1))
-                .extracting("group", "retryFor", "unknownTypeFor", "onFailure", "ignoredTypes", "start",
-                        "continueOnLoss")
+        GroupSettings further = bind("group=a", "topics=t", "retry-for=1m", "on-failure=skip", "ignored-types=*",
+                "start=latest", "continue-on-loss=true", "consumers[b.c].topics=u", "consumers[b.c].unknown-type-for=5")
+                .get(1);
+        assertThat(further).extracting("group", "options.retryFor", "options.unknownTypeFor", "options.onFailure",
+                        "options.ignoredTypes", "options.start", "options.continueOnLoss")
                 .containsExactly("b.c", Duration.ofMinutes(1), Duration.ofSeconds(5), OnFailure.DEAD_LETTER, Set.of(),
                         null, false);
     }
 
     @Test
+    void groupKeepsItsOwnValueEvenIfThatIsTheDefault() {
+        assertThat(bind("batch=50", "create-topics=true", "consumers.my-shop.topics=t", "consumers.my-shop.batch=1",
+                "consumers.my-shop.createTopics=false", "consumers.b.topics=t", "consumers.b.batch="))
+                .extracting("group", "options.batch", "options.createTopics")
+                .containsExactly(tuple(null, 50, true), tuple("my-shop", 1, false), tuple("b", 50, true));
+    }
+
+    @Test
+    void fileOfAPlaceholderConfigurerHasSettingsToo() {
+        var placeholders = new PropertySourcesPlaceholderConfigurer();
+        placeholders.setProperties(StringUtils.splitArrayElementsIntoProperties(
+                new String[] {"postrider.schema=${where}", "where=shop"}, "="));
+        placeholders.postProcessBeanFactory(new DefaultListableBeanFactory());
+        assertThat(Settings.of(new StandardEnvironment(), placeholders).properties().schema()).isEqualTo("shop");
+    }
+
+    private static List<GroupSettings> bind(String... settings) {
+        var source = new MapConfigurationPropertySource();
+        Stream.of(settings).map(it -> it.split("=", 2)).forEach(it -> source.put("postrider." + it[0], it[1]));
+        return Settings.of(new Binder(source)).groups();
+    }
+
+    @Test
     void relaysVariablesInTheSameEnvironmentAreNoGroups() {
         var variables = new SystemEnvironmentPropertySource("systemEnvironment", Map.of(
+                "POSTRIDER", "postrider",
                 "POSTRIDER_CONSUMERS_GROUPS", "points,audit", "POSTRIDER_CONSUMERS_MAX_DELAY", "5m",
                 "POSTRIDER_SCHEMA_REGISTRY_USER", "relay", "POSTRIDER_CONSUMERS_AUDIT_TOPICS", "events"));
         try (var context = new SpringApplicationBuilder(Service.Plain.class)
@@ -119,6 +148,7 @@ class GroupsTest extends OnKafka {
         "consumers.spring_audit.start=latest, set postrider.consumers.spring_audit.topics",
         "consumers.spring_audit.topics=t consumers.idle.topics=t, the group idle has no handler",
         "consumers.spring_audit.topics=t consumers.spring_audit.retry-fro=1s, retry-fro",
+        "consumers.spring_audit.topics=t consumers.spring_audit.schema=s, spring_audit.schema",
         "consumers.spring_audit.topics=t on-failure=hold, apply to one group each",
         "consumers.spring_audit.topics=t group=spring_audit topics=t, in one place"})
     void groupThatCouldNotWorkFailsTheStart(String settings, String advice) throws IOException {

@@ -6,8 +6,9 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.github.postrider.spring.Service.Script;
 import io.github.postrider.spring.Service.Stack;
 import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.GroupOptions;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.GroupSettings;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
 import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
 import io.github.postrider.spring.internal.inbox.Attempt;
 import io.github.postrider.spring.internal.inbox.Attempt.Outcome;
@@ -164,9 +165,9 @@ class HandlerTransactionTest {
 
     static Outcome apply(Service service, String id, String type, String payload) {
         Handlers handlers = service.bean(Groups.class).topLevel();
-        var settings = new GroupSettings("", "group", Set.of("events"), false, Set.of(), OnFailure.DEAD_LETTER,
-                Duration.ZERO, Duration.ZERO, false, null, null, 1, null, null,
-                handlers.settings.schema());
+        var options = new GroupOptions(Set.of("events"), false, Set.of(), OnFailure.DEAD_LETTER,
+                Duration.ZERO, Duration.ZERO, false, null, null, 1, null, null);
+        var settings = new GroupSettings("", "group", options, handlers.settings.schema());
         DataSource dataSource = service.bean(DataSource.class);
         var manager = TransactionManagers.of(dataSource, service.context());
         var inbox = new Inbox(settings, dataSource, manager, handlers, database -> {});

@@ -11,7 +11,7 @@ import io.github.postrider.spring.internal.backlog.Delivery;
 import io.github.postrider.spring.internal.base.Database;
 import io.github.postrider.spring.internal.base.Failure;
 import io.github.postrider.spring.internal.base.Failure.Kind;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.Sql;
 import io.github.postrider.spring.internal.base.transaction.TransactionManagers;
 import io.github.postrider.spring.internal.inbox.Attempt;

@@ -1,15 +1,23 @@
 package io.github.postrider.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.springframework.test.util.ReflectionTestUtils.getField;
 
+import io.github.postrider.spring.internal.base.GroupOptions;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions.Start;
 import java.io.IOException;
 import java.lang.reflect.Parameter;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.Map;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
+import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.bind.DataObjectPropertyName;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 
@@ -20,7 +28,7 @@ class ReferenceTest {
     @Test
     void tableHasEachPropertyWithItsDefault() throws IOException {
         var expected = new TreeMap<String, String>();
-        parameters(PostriderProperties.class).forEach((name, parameter) -> {
+        parameters(PostriderProperties.class, GroupOptions.class).forEach((name, parameter) -> {
             String value = defaultOf(parameter);
             expected.put(name, value == null || value.isEmpty() ? "none" : "`" + value + "`");
         });
@@ -31,9 +39,18 @@ class ReferenceTest {
     void tableSaysWhatAFurtherGroupInherits() throws IOException {
         var expected = new TreeMap<String, String>();
         parameters(PostriderProperties.class).keySet().forEach(name -> expected.put(name, ""));
-        parameters(PostriderProperties.Further.class).forEach((name, parameter) ->
-                expected.put(name, defaultOf(parameter) == null ? "inherits" : "default"));
-        expected.putAll(Map.of("topics", "required", "start", "default"));
+        var top = new GroupOptions(Set.of("t"), true, Set.of("*"), OnFailure.SKIP, Duration.ZERO, Duration.ZERO, true,
+                Start.LATEST, 2, 2, "keys.json", true);
+        GroupOptions defaults = new Binder().bindOrCreate("none", GroupOptions.class);
+        GroupOptions further = defaults.inheriting(top, name -> false);
+        parameters(GroupOptions.class).forEach((name, parameter) -> {
+            boolean isSame = getField(top, parameter.getName()).equals(getField(further, parameter.getName()));
+            expected.put(name, isSame ? "inherits" : "default");
+            // The name under which it is asked for must be its own.
+            assertThat(getField(top.inheriting(defaults, name::equals), parameter.getName()))
+                    .isEqualTo(getField(top, parameter.getName()));
+        });
+        expected.put("topics", "required");
         assertThat(column(3)).isEqualTo(expected);
     }
 
@@ -42,11 +59,10 @@ class ReferenceTest {
         return value != null ? String.join(",", value.value()) : parameter.getType() == boolean.class ? "false" : null;
     }
 
-    private static Map<String, Parameter> parameters(Class<?> record) {
+    private static Map<String, Parameter> parameters(Class<?>... records) {
         var all = new TreeMap<String, Parameter>();
-        for (Parameter parameter : record.getDeclaredConstructors()[0].getParameters()) {
-            all.put(DataObjectPropertyName.toDashedForm(parameter.getName()), parameter);
-        }
+        Stream.of(records).flatMap(record -> Stream.of(record.getDeclaredConstructors()[0].getParameters()))
+                .forEach(parameter -> all.put(DataObjectPropertyName.toDashedForm(parameter.getName()), parameter));
         return all;
     }
 

@@ -5,8 +5,9 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.github.postrider.spring.Servers.Scratch;
 import io.github.postrider.spring.internal.backlog.Delivery;
 import io.github.postrider.spring.internal.base.Database;
+import io.github.postrider.spring.internal.base.GroupOptions;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.GroupSettings;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
 import io.github.postrider.spring.internal.base.InboxSchema;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -110,9 +111,9 @@ public record Service(ConfigurableApplicationContext context, Scratch database) 
     }
 
     public static GroupSettings properties(String group, OnFailure onFailure) {
-        return new GroupSettings("postrider.", group, Set.of("events"), false, Set.of(), onFailure,
-                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null, null, 1, null, null,
-                new InboxSchema(null));
+        var options = new GroupOptions(Set.of("events"), false, Set.of(), onFailure,
+                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null, null, 1, null, null);
+        return new GroupSettings("postrider.", group, options, new InboxSchema(null));
     }
 
     public static Delivery delivery(String id, String type, String payload) {

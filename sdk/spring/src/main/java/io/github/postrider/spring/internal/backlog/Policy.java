@@ -2,8 +2,8 @@ package io.github.postrider.spring.internal.backlog;
 
 import io.github.postrider.spring.internal.base.Failure;
 import io.github.postrider.spring.internal.base.Failure.Kind;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.GroupSettings;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
 import java.time.Duration;
 import java.util.function.LongSupplier;
 import org.springframework.util.ConcurrentLruCache;
@@ -27,7 +27,7 @@ public final class Policy {
     public Policy(GroupSettings properties, LongSupplier nanoTime) {
         this.properties = properties;
         this.nanoTime = nanoTime;
-        holds = properties.onFailure() == OnFailure.HOLD;
+        holds = properties.options().onFailure() == OnFailure.HOLD;
         unknownSince = new ConcurrentLruCache<>(1000, type -> nanoTime.getAsLong());
     }
 
@@ -50,10 +50,10 @@ public final class Policy {
         if (holds) {
             return pause;
         }
-        Duration left = properties.retryFor().minus(delivery.failingFor);
+        Duration left = properties.options().retryFor().minus(delivery.failingFor);
         if (kind == Kind.UNKNOWN_TYPE) {
             long since = unknownSince.get(delivery.type);
-            left = properties.unknownTypeFor().minusNanos(nanoTime.getAsLong() - since);
+            left = properties.options().unknownTypeFor().minusNanos(nanoTime.getAsLong() - since);
         }
         if (!kind.isRetried() || (left.compareTo(Duration.ZERO) <= 0 && !firstLoss)) {
             return null;

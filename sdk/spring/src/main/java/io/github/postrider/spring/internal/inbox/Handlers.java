@@ -114,7 +114,7 @@ public final class Handlers {
     /** Only a consumer reads the key file, so a test or a replica that only writes need not have it. */
     public void useKeys(String file) {
         reader = new Reader(shapes, beans.getBeanProvider(EventDecoder.class).getIfAvailable(),
-                file == null || file.isEmpty() ? null : new Keyset(file, json), settings.payloadColumns());
+                file == null || file.isEmpty() ? null : new Keyset(file, json), settings.options().payloadColumns());
     }
 
     void add(Handler handler) {
@@ -124,7 +124,7 @@ public final class Handlers {
         Assert.state(!NO_PAYLOADS.matcher(handler.payloadType().getTypeName()).find(), () -> "the handler of " + type
                 + " takes a " + handler.payloadType().getTypeName() + ", but it gets one event at a time, even with "
                 + "postrider.batch; take the payload, or an Event of it, which also has the record");
-        Assert.state(!settings.ignoredTypes().contains(type),
+        Assert.state(!settings.options().ignoredTypes().contains(type),
                 () -> type + " is both handled and ignored; remove it from " + settings.prefix() + "ignored-types");
         Assert.state(byType.put(type, handler) == null,
                 () -> type + " has two handlers; merge them into one, or give each a group of its own");

@@ -46,7 +46,7 @@ public final class Inbox {
         this.transactions = transactions;
         this.handlers = handlers;
         this.describeOutboxes = describeOutboxes;
-        parked = new ParkedTable(properties.group(), properties.onFailure(), this::apart);
+        parked = new ParkedTable(properties.group(), properties.options().onFailure(), this::apart);
         originals = new Originals(properties, this);
     }
 
@@ -75,7 +75,7 @@ public final class Inbox {
 
     boolean isIgnored(Delivery delivery) {
         String type = delivery.type;
-        return !delivery.isDiscard() && type != null && handlers.ignores(type, properties.ignoredTypes());
+        return !delivery.isDiscard() && type != null && handlers.ignores(type, properties.options().ignoredTypes());
     }
 
     /** Does what the start cannot while the database is down. */

@@ -2,7 +2,7 @@ package io.github.postrider.spring.internal.inbox;
 
 import io.github.postrider.spring.internal.backlog.Delivery;
 import io.github.postrider.spring.internal.base.Database;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.Sha256;
 import io.github.postrider.spring.internal.base.Sql;
 import java.sql.SQLException;

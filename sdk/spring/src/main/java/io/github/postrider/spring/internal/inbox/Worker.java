@@ -7,8 +7,8 @@ import io.github.postrider.spring.internal.backlog.Delivery.Step;
 import io.github.postrider.spring.internal.backlog.Partition;
 import io.github.postrider.spring.internal.base.Failure;
 import io.github.postrider.spring.internal.base.Failure.Kind;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.GroupSettings;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
 import io.github.postrider.spring.internal.base.Loggers;
 import io.github.postrider.spring.internal.base.Names;
 import io.github.postrider.spring.internal.base.tracing.Tracing;
@@ -40,7 +40,7 @@ public record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Bat
     }
 
     public void work(Delivery first) {
-        List<Delivery> batch = backlog.extend(first, properties.batch());
+        List<Delivery> batch = backlog.extend(first, properties.options().batch());
         if (batch.size() > 1) {
             runBatch(batch);
         } else {
@@ -113,7 +113,8 @@ public record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Bat
             if (failure.kind != Kind.BEHIND) {
                 logFailure(delivery, failure);
             }
-            if (failure.kind != Kind.AHEAD && (failure.kind.isRetried() || properties.onFailure() == OnFailure.HOLD)) {
+            if (failure.kind != Kind.AHEAD
+                    && (failure.kind.isRetried() || properties.options().onFailure() == OnFailure.HOLD)) {
                 metrics.attempted(delivery, "retry", System.nanoTime() - began);
             }
             return failure;
@@ -158,7 +159,7 @@ public record Worker(GroupSettings properties, Backlog backlog, Inbox inbox, Bat
         boolean withFrames = isNew && backlog.waitingKeys(delivery.partition) < Partition.SHOWN_KEYS;
         about(delivery, Level.WARN, cause).log("{} failed, attempt {}, at {}: {}",
                 delivery, delivery.attempts, delivery.position(), withFrames ? failure.redacted(true) : cause);
-        if (properties.onFailure() == OnFailure.HOLD && delivery.attempts == 1) {
+        if (properties.options().onFailure() == OnFailure.HOLD && delivery.attempts == 1) {
             about(delivery, Level.WARN, cause)
                     .log("{} holds its partition; for the error's message, set this logger to DEBUG", delivery);
         }

@@ -40,9 +40,9 @@ public final class Admission {
 
     /** The rows must be read after the answer, since a member saves its row before it marks an offset. */
     CompletableFuture<History> ask(Logs logs) {
-        return passed || properties.continueOnLoss()
+        return passed || properties.options().continueOnLoss()
                 ? CompletableFuture.completedFuture(new History(null, Map.of(), false))
-                : logs.history(properties.topics());
+                : logs.history(properties.options().topics());
     }
 
     void require(History history, Set<Row> rows) {
@@ -53,7 +53,7 @@ public final class Admission {
                     to read the topics again, skipping what this inbox has, run: \
                     postrider inbox rewind --group %1$s --to oldest --topics %2$s
                     to go on from Kafka's offsets, run: postrider inbox resume --group %1$s"""
-                    .formatted(properties.group(), String.join(",", new TreeSet<>(properties.topics()))));
+                    .formatted(properties.group(), String.join(",", new TreeSet<>(properties.options().topics()))));
         }
         passed = true;
     }

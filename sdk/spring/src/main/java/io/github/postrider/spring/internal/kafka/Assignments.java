@@ -77,7 +77,7 @@ final class Assignments {
 
     /** A failover can have lost the last effects, so every partition starts again. Any thread may call this. */
     void onOutage(Failure failure) {
-        if (!properties.continueOnLoss()) {
+        if (!properties.options().continueOnLoss()) {
             assigned.values().forEach(assignment -> assignment.hold(failure.redacted(false)));
             parked.forgetAll();
             report(failure);
@@ -146,7 +146,7 @@ final class Assignments {
         assigned.replaceAll((partition, assignment) -> assignment.isHeld() ? new Assignment(assignment) : assignment);
         askKafka();
         List<Assignment> answered = at(Stage.STARTING).filter(this::isAnswered).toList();
-        if (properties.continueOnLoss()) {
+        if (properties.options().continueOnLoss()) {
             answered.forEach(assignment -> advance(assignment, Stage.DECIDED));
         } else if (round == null && (!answered.isEmpty() || isOlder(lastRound, ROUND))) {
             beginRound(answered);
@@ -157,7 +157,7 @@ final class Assignments {
 
     /** Returns the offset that may be committed, or NONE. */
     long committable(Assignment assignment) {
-        if (properties.continueOnLoss()) {
+        if (properties.options().continueOnLoss()) {
             return assignment.stage == Stage.RUNNING ? fetcher.finished(assignment.partition) : NONE;
         }
         return assignment.gap == null ? assignment.saved : NONE;
@@ -165,7 +165,7 @@ final class Assignments {
 
     /** Saves what these partitions have finished, unless that takes longer than the limit. */
     void lastRound(Collection<TopicPartition> partitions, Duration limit) throws InterruptedException {
-        if (properties.continueOnLoss() || isStopped() || at(Stage.RUNNING)
+        if (properties.options().continueOnLoss() || isStopped() || at(Stage.RUNNING)
                 .noneMatch(it -> partitions.contains(it.partition) && fetcher.finished(it.partition) != it.saved)) {
             return;
         }
@@ -179,7 +179,7 @@ final class Assignments {
     /** Kafka has deleted the records from the next unread offset up to the log's start. */
     void onDeleted(TopicPartition partition, long next, long logStart) {
         Assignment assignment = assigned.get(partition);
-        if (assignment == null || properties.continueOnLoss()) {
+        if (assignment == null || properties.options().continueOnLoss()) {
             gaps.pass(new Deleted(partition.topic(), partition.partition(), next, logStart - 1));
         } else if (assignment.row < logStart) {
             stop(assignment, Math.max(next, assignment.row), logStart);
@@ -318,7 +318,7 @@ final class Assignments {
     private void start(Assignment assignment) {
         PartitionOffsets found = assignment.offsets();
         long committed = assignment.mark() == Mark.STALE ? NONE : assignment.committed();
-        long offset = !properties.continueOnLoss() ? assignment.start(assignment.row).offset()
+        long offset = !properties.options().continueOnLoss() ? assignment.start(assignment.row).offset()
                 : committed == NONE ? found.start() : committed;
         if (assignment.mark() == Mark.STALE) {
             log.warn("the topic of {} was created anew, so its earlier offset does not count", assignment.partition);

@@ -51,8 +51,9 @@ public final class Checkpoint implements AutoCloseable {
     /** Returns the names of the group's positions. */
     CompletableFuture<Set<Row>> checkGrants() {
         return submit(sql -> {
-            Grants.check(sql, !properties.continueOnLoss());
-            return properties.continueOnLoss() ? Set.of() : new PositionTable(sql, properties.group()).read().keySet();
+            Grants.check(sql, !properties.options().continueOnLoss());
+            return properties.options().continueOnLoss() ? Set.of()
+                    : new PositionTable(sql, properties.group()).read().keySet();
         });
     }
 

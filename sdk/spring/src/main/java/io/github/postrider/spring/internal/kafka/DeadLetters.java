@@ -3,8 +3,8 @@ package io.github.postrider.spring.internal.kafka;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.github.postrider.spring.internal.backlog.Delivery;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.GroupSettings;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
 import java.time.Instant;
@@ -61,7 +61,7 @@ public final class DeadLetters {
         // Without this, a replay would look new and pass the inbox's horizon.
         add(headers, "postrider_origin_time", delivery.originTime());
         add(headers, "postrider_origin_unapplied", delivery.unapplied ? 1 : null);
-        boolean skipped = delivery.superseded || properties.onFailure() == OnFailure.SKIP;
+        boolean skipped = delivery.superseded || properties.options().onFailure() == OnFailure.SKIP;
         add(headers, "postrider_origin_skipped", skipped ? 1 : null);
         return letter;
     }

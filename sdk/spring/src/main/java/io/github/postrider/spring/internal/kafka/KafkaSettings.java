@@ -47,7 +47,7 @@ public record KafkaSettings(Map<String, Object> consumer, Map<String, Object> pr
         }
         // The service's other listeners share this setting, so it does not show what is meant for this consumer.
         String reset = String.valueOf(base.get("auto.offset.reset")).strip();
-        Assert.state(properties.start() != null || !reset.matches("(?i)latest|by_duration.*"), () ->
+        Assert.state(properties.options().start() != null || !reset.matches("(?i)latest|by_duration.*"), () ->
                 "spring.kafka.consumer.auto-offset-reset is " + reset + ", which the starter does not follow; set "
                         + properties.prefix() + "start=latest to skip a new group's history, or earliest to apply it");
         Map<String, Object> producing = producing(context, base);

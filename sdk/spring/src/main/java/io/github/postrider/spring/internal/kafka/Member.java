@@ -100,8 +100,8 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
         }
         if (!subscribed) {
             membership = JOINING;
-            consumer.subscribe(
-                    Stream.concat(properties.topics().stream(), Stream.of(properties.replayTopic())).toList(), this);
+            var topics = Stream.concat(properties.options().topics().stream(), Stream.of(properties.replayTopic()));
+            consumer.subscribe(topics.toList(), this);
             subscribed = true;
         }
         // A start is committed before its first handler runs, which may kill the process.
@@ -196,7 +196,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
             Snapshot snapshot = snapshots.get(partition);
             Delivery first = snapshot == null ? null : snapshot.oldest();
             String mark = assignment == null ? ""
-                    : Position.mark(properties.continueOnLoss() ? Position.NONE : offset, assignment.assigned,
+                    : Position.mark(properties.options().continueOnLoss() ? Position.NONE : offset, assignment.assigned,
                             assignment.topicId);
             String fields = mark + (assignment == null || last ? "" : Position.owned());
             String metadata = switch (detail) {

@@ -15,7 +15,7 @@ public final class OtherListeners {
         context.getBeanProvider(KafkaListenerEndpointRegistry.class).stream()
                 .flatMap(registry -> registry.getListenerContainers().stream())
                 .filter(listener -> listener.isAutoStartup() && properties.group().equals(listener.getGroupId()))
-                .forEach(listener -> properties.topics().forEach(topic ->
+                .forEach(listener -> properties.options().topics().forEach(topic ->
                         Assert.state(!reads(listener.getContainerProperties(), topic), "a @KafkaListener reads "
                                 + topic + " in the consumer's group, and would take some of its events; "
                                 + "remove it, or give it another group")));

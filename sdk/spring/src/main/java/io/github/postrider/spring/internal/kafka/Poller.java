@@ -11,6 +11,7 @@ import io.github.postrider.spring.internal.backlog.Delivery;
 import io.github.postrider.spring.internal.backlog.Partition;
 import io.github.postrider.spring.internal.backlog.Policy;
 import io.github.postrider.spring.internal.base.Failure;
+import io.github.postrider.spring.internal.base.GroupOptions;
 import io.github.postrider.spring.internal.base.GroupSettings;
 import io.github.postrider.spring.internal.base.Loggers;
 import io.github.postrider.spring.internal.inbox.Inbox;
@@ -201,8 +202,8 @@ public final class Poller {
             Runnable unbind = metrics.bind(client);
             try (var joined = new Member(client, properties, backlog, inbox.parked, fetcher, assignments,
                     kafka.maxPollInterval(), latest)) {
-                if (properties.start() == GroupSettings.Start.LATEST) {
-                    latest.findEnds(client, properties.topics(), rows);
+                if (properties.options().start() == GroupOptions.Start.LATEST) {
+                    latest.findEnds(client, properties.options().topics(), rows);
                 }
                 member = joined;
                 poll(joined);
@@ -268,7 +269,8 @@ public final class Poller {
                     var counts = new HashMap<String, Long>();
                     if (member != null) {
                         inbox.apart(sql -> null);
-                        properties.topics().forEach(topic -> counts.put(topic, inbox.parked.countKeys(topic)));
+                        properties.options().topics()
+                                .forEach(topic -> counts.put(topic, inbox.parked.countKeys(topic)));
                     }
                     parkedKeys = counts;
                     databaseError = null;

@@ -51,8 +51,8 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
         // Replaying requires both topics to have the same number of partitions.
         int count = ensureOwn(properties.deadTopic(), partitions(properties.replayTopic()), List.of(KEPT, Map.of()));
         ensureOwn(properties.replayTopic(), Optional.of(count), List.of(Map.of()));
-        for (String topic : properties.topics()) {
-            if (properties.createTopics()) {
+        for (String topic : properties.options().topics()) {
+            if (properties.options().createTopics()) {
                 ensure(List.of(new NewTopic(topic, Optional.empty(), Optional.empty())));
             } else if (partitions(topic).isEmpty()) {
                 log.warn("the topic {} does not exist, so the consumer waits for it; check {}topics",

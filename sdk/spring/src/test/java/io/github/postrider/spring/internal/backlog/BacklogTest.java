@@ -9,7 +9,7 @@ import io.github.postrider.spring.Service;
 import io.github.postrider.spring.internal.backlog.Delivery.Step;
 import io.github.postrider.spring.internal.base.Failure;
 import io.github.postrider.spring.internal.base.Failure.Kind;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.inbox.Handlers;
 import io.github.postrider.spring.internal.kafka.Reports;
 import io.github.postrider.spring.internal.position.Position;

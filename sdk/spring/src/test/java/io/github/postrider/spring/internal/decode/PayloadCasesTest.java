@@ -19,7 +19,7 @@ import io.github.postrider.spring.PostriderHandler;
 import io.github.postrider.spring.Service;
 import io.github.postrider.spring.internal.backlog.Delivery;
 import io.github.postrider.spring.internal.base.Failure;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.json.Json;
 import io.github.postrider.spring.internal.inbox.Groups;
 import io.github.postrider.spring.internal.kafka.DeadLetters;

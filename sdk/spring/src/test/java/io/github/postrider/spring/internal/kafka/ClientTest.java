@@ -8,7 +8,7 @@ import static org.mockito.Mockito.verify;
 import static org.mockito.Mockito.when;
 
 import io.github.postrider.spring.Service;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.HashMap;

@@ -9,7 +9,7 @@ import io.github.postrider.spring.PostriderConsumer.Deleted;
 import io.github.postrider.spring.Service;
 import io.github.postrider.spring.internal.backlog.Backlog;
 import io.github.postrider.spring.internal.backlog.Policy;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.base.tracing.Tracing;
 import io.github.postrider.spring.internal.inbox.Shares;
 import io.github.postrider.spring.internal.position.ServerWatch;

@@ -272,7 +272,7 @@ class PositionsTest extends OnKafka {
         Consumer<byte[], byte[]> client = refusing(new KafkaConsumer<>(kafka.consumer()), limit, refused);
         var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
         var fetcher = new Fetcher(client, properties.replayTopic(), backlog, Shares.BYTES);
-        var parked = new ParkedTable(topic, properties.onFailure(), null);
+        var parked = new ParkedTable(topic, properties.options().onFailure(), null);
         resetOffset(0, 1);
         try (var logs = new Logs(Admin.create(kafka.observer()), topic);
                 var checkpoint = checkpoint(service.bean(DataSource.class));
@@ -308,7 +308,7 @@ class PositionsTest extends OnKafka {
         var client = new KafkaConsumer<byte[], byte[]>(kafka.consumer());
         var backlog = new Backlog(new Policy(properties, System::nanoTime), 1, () -> {}, System::nanoTime);
         var fetcher = new Fetcher(client, properties.replayTopic(), backlog, Shares.BYTES);
-        var parked = new ParkedTable(topic, properties.onFailure(), null);
+        var parked = new ParkedTable(topic, properties.options().onFailure(), null);
         try (var logs = new Logs(Admin.create(kafka.observer()), topic);
                 var checkpoint = checkpoint((DataSource) proxies.getProxy())) {
             var assignments = new Assignments(properties, fetcher, backlog, parked, logs, checkpoint, new Gaps(topic));

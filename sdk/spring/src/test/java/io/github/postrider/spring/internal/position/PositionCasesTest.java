@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.jayway.jsonpath.JsonPath;
 import io.github.postrider.spring.Service;
 import io.github.postrider.spring.internal.backlog.Delivery;
-import io.github.postrider.spring.internal.base.GroupSettings.OnFailure;
+import io.github.postrider.spring.internal.base.GroupOptions.OnFailure;
 import io.github.postrider.spring.internal.inbox.Originals;
 import io.github.postrider.spring.internal.kafka.Admission;
 import io.github.postrider.spring.internal.kafka.Logs;
