@@ -1,11 +1,11 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.spring.internal.base.Libraries;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.util.LinkedHashMap;
 import java.util.Map;
-import java.util.stream.Stream;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.FactoryBean;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
@@ -13,7 +13,6 @@ import org.springframework.beans.factory.support.RootBeanDefinition;
 import org.springframework.context.annotation.ImportBeanDefinitionRegistrar;
 import org.springframework.core.ResolvableType;
 import org.springframework.core.type.AnnotationMetadata;
-import org.springframework.util.ClassUtils;
 
 /**
  * Adds the consumer's status to Actuator's health. It is UNKNOWN and never DOWN, because an outage of Kafka must not
@@ -34,11 +33,9 @@ final class HealthComponent<T> implements FactoryBean<T> {
         }
     }
 
-    private static final ClassLoader LOADER = HealthComponent.class.getClassLoader();
-    private static final Class<?> INDICATOR = Stream.of("org.springframework.boot.actuate.health.HealthIndicator",
-                    "org.springframework.boot.health.contributor.HealthIndicator")
-            .filter(name -> ClassUtils.isPresent(name, LOADER)).findFirst()
-            .map(name -> ClassUtils.resolveClassName(name, LOADER)).orElse(null);
+    private static final Class<?> INDICATOR = Libraries.classes(
+            "org.springframework.boot.actuate.health.HealthIndicator",
+            "org.springframework.boot.health.contributor.HealthIndicator").findFirst().orElse(null);
 
     private final BeanFactory beans;
 
@@ -49,7 +46,7 @@ final class HealthComponent<T> implements FactoryBean<T> {
     @Override
     @SuppressWarnings("unchecked") // The bean's definition has this type.
     public T getObject() {
-        return (T) Proxy.newProxyInstance(LOADER, new Class<?>[] {INDICATOR}, this::call);
+        return (T) Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {INDICATOR}, this::call);
     }
 
     @Override

@@ -3,17 +3,12 @@ package io.github.postrider.spring.internal.base;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
-import java.util.stream.Stream;
-import org.springframework.util.ClassUtils;
 
 /** Reaches the driver's connection behind a pool's. */
 public final class Connections {
-    private static final ClassLoader LOADER = Connections.class.getClassLoader();
     // Some pools answer unwrap(Connection.class) with their own wrapper, which is new for each borrower.
-    private static final List<Class<?>> DRIVERS = Stream.of("org.postgresql.core.BaseConnection",
-                    "com.mysql.cj.jdbc.JdbcConnection", "org.mariadb.jdbc.Connection")
-            .filter(name -> ClassUtils.isPresent(name, LOADER))
-            .<Class<?>>map(name -> ClassUtils.resolveClassName(name, LOADER)).toList();
+    private static final List<Class<?>> DRIVERS = Libraries.classes("org.postgresql.core.BaseConnection",
+                    "com.mysql.cj.jdbc.JdbcConnection", "org.mariadb.jdbc.Connection").toList();
 
     private Connections() {}
 

@@ -1,9 +1,12 @@
 package io.github.postrider.spring.internal.base;
 
+import java.util.stream.Stream;
 import org.springframework.util.ClassUtils;
 
 /** Says which optional libraries the service has. A class that uses one must not be loaded without it. */
 public final class Libraries {
+    private static final ClassLoader LOADER = Libraries.class.getClassLoader();
+
     public static final boolean BOOT_4 = has("org.springframework.boot.EnvironmentPostProcessor");
     public static final boolean H2 = has("org.h2.Driver");
     public static final boolean JPA =
@@ -23,7 +26,12 @@ public final class Libraries {
 
     private Libraries() {}
 
+    /** Returns those of these classes that the service has. */
+    public static Stream<Class<?>> classes(String... names) {
+        return Stream.of(names).filter(Libraries::has).map(name -> ClassUtils.resolveClassName(name, LOADER));
+    }
+
     private static boolean has(String className) {
-        return ClassUtils.isPresent(className, Libraries.class.getClassLoader());
+        return ClassUtils.isPresent(className, LOADER);
     }
 }

@@ -1,6 +1,7 @@
 package io.github.postrider.spring.internal.inbox;
 
 import io.github.postrider.spring.internal.backlog.Delivery.InboxRow;
+import io.github.postrider.spring.internal.base.Libraries;
 import io.github.postrider.spring.internal.base.Sql;
 import java.lang.reflect.Method;
 import java.sql.SQLException;
@@ -59,9 +60,7 @@ record PostgresTransaction(Sql sql) {
     }
 
     private static Method driverMethod(String name, Class<?>... parameters) {
-        String driver = "org.postgresql.core.BaseConnection";
-        ClassLoader loader = PostgresTransaction.class.getClassLoader();
-        return !ClassUtils.isPresent(driver, loader) ? null
-                : ClassUtils.getMethodIfAvailable(ClassUtils.resolveClassName(driver, loader), name, parameters);
+        return Libraries.classes("org.postgresql.core.BaseConnection").findFirst()
+                .map(driver -> ClassUtils.getMethodIfAvailable(driver, name, parameters)).orElse(null);
     }
 }

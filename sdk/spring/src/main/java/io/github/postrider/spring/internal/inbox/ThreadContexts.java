@@ -1,5 +1,6 @@
 package io.github.postrider.spring.internal.inbox;
 
+import io.github.postrider.spring.internal.base.Libraries;
 import java.lang.reflect.Method;
 import java.util.List;
 import java.util.Objects;
@@ -25,8 +26,6 @@ final class ThreadContexts {
     }
 
     private static Method method(String holder, String name) {
-        ClassLoader loader = ThreadContexts.class.getClassLoader();
-        return !ClassUtils.isPresent(holder, loader) ? null
-                : ClassUtils.getStaticMethod(ClassUtils.resolveClassName(holder, loader), name);
+        return Libraries.classes(holder).findFirst().map(type -> ClassUtils.getStaticMethod(type, name)).orElse(null);
     }
 }

@@ -1,11 +1,13 @@
 package io.github.postrider.spring.internal.kafka;
 
+import static org.springframework.util.ClassUtils.getMethod;
 import static org.springframework.util.ReflectionUtils.invokeMethod;
 
 import io.github.postrider.spring.internal.backlog.Backlog;
 import io.github.postrider.spring.internal.backlog.Delivery;
 import io.github.postrider.spring.internal.backlog.Partition.Snapshot;
 import io.github.postrider.spring.internal.base.GroupSettings;
+import io.github.postrider.spring.internal.base.Libraries;
 import io.github.postrider.spring.internal.base.Loggers;
 import io.github.postrider.spring.internal.inbox.ParkedTable;
 import io.github.postrider.spring.internal.position.Position;
@@ -26,7 +28,6 @@ import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.OffsetMetadataTooLarge;
 import org.slf4j.Logger;
-import org.springframework.util.ClassUtils;
 
 /**
  * One membership of the consumer group: its rebalances and offsets. Only the polling thread calls it.
@@ -43,7 +44,8 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     private static final Duration REVOKE_GRACE = Duration.ofSeconds(3);
     private static final Duration KAFKA_TIMEOUT = Duration.ofSeconds(5);
     // Newer clients deprecate the method that takes a timeout, and 3.9 lacks this class.
-    private static final String CLOSE_OPTIONS = "org.apache.kafka.clients.consumer.CloseOptions";
+    private static final Class<?> CLOSE_OPTIONS =
+            Libraries.classes("org.apache.kafka.clients.consumer.CloseOptions").findFirst().orElse(null);
     private static final String JOINING = "it has not joined its group yet";
 
     /** What an offset's metadata has. It has less each time that the broker refuses it as too long. */
@@ -272,12 +274,11 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     public void close() {
         closing = true;
         backlog.dropAll();
-        if (!ClassUtils.isPresent(CLOSE_OPTIONS, Consumer.class.getClassLoader())) {
+        if (CLOSE_OPTIONS == null) {
             consumer.close(closeTimeout);
-            return;
+        } else {
+            Object options = invokeMethod(getMethod(CLOSE_OPTIONS, "timeout", Duration.class), null, closeTimeout);
+            invokeMethod(getMethod(Consumer.class, "close", CLOSE_OPTIONS), consumer, options);
         }
-        Class<?> type = ClassUtils.resolveClassName(CLOSE_OPTIONS, Consumer.class.getClassLoader());
-        Object options = invokeMethod(ClassUtils.getMethod(type, "timeout", Duration.class), null, closeTimeout);
-        invokeMethod(ClassUtils.getMethod(Consumer.class, "close", type), consumer, options);
     }
 }
