@@ -133,7 +133,7 @@ public final class Beans {
                 && (field.getModifiers() & (Modifier.STATIC | Modifier.TRANSIENT)) == 0
                 && !isLock(field.getType()) && !(field.getType() == Object.class && field.getName().matches(
                         "(?i).*(lock|mutex|monitor)"))
-                && !field.getType().getName().matches(".*\\.(slf4j|logging)\\..*PartitionOffsets(ger)?")
+                && !field.getType().getName().matches(".*\\.(slf4j|logging)\\..*Log(ger)?")
                 && find(field.getType(), JsonIgnoreType.class) == null
                 && (ignored == null || ignored.allowGetters() || !List.of(ignored.value()).contains(field.getName()))
                 && annotations(field).noneMatch(it ->
