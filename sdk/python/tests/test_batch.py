@@ -17,8 +17,7 @@ from postrider._backlog.backlog import Backlog
 from postrider._backlog.policy import Policy
 from postrider._base.errors import reason
 from postrider._inbox import batch
-from postrider._inbox.attempt import Inbox
-from postrider._inbox.batch import Batches
+from postrider._inbox.inbox import Inbox
 from postrider._inbox.steps import Steps
 from postrider._inbox.workers import Workers
 from postrider._sqlalchemy.sessions import Sessions
@@ -35,8 +34,7 @@ class Worker(Workers):
         self.handlers.ignore("Ignored")
         sessions = sessions if isinstance(sessions, Sessions) else Sessions(sessions)
         self.inbox = Inbox(sessions, self.handlers, "g", on_failure=on_failure)
-        batches = Batches(self.inbox, sessions, self.handlers, 100)
-        self.steps = Steps(self.inbox, batches, self.handlers, on_failure, None, "g")
+        self.steps = Steps(self.inbox, 100, on_failure, None, "g")
         self.backlog = Backlog(Policy(on_failure, 900, 900), 1, self.queue.append, lambda: 0, batch=100)
         self.add("first", kind="Ignored")  # A partition's first step shows its pace.
         self.run()

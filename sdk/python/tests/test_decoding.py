@@ -23,7 +23,7 @@ from postrider import Handlers, PermanentError
 from postrider._backlog.delivery import Delivery
 from postrider._base.errors import RejectedError, UnknownTypeError, reason
 from postrider._decode.reader import Reader
-from postrider._inbox.attempt import Inbox
+from postrider._inbox.inbox import Inbox
 from postrider._inbox.steps import Steps
 from postrider._kafka.dead_letter_headers import dead_letter_headers
 from postrider._sqlalchemy.sessions import Sessions
@@ -262,7 +262,7 @@ def test_a_handlers_message_stays_in_the_process_if_a_field_was_decrypted(tmp_pa
     record = Delivery("g", "t", 0, 0, b"k", value, [(name, text.encode()) for name, text in headers.items()])
     caplog.set_level(logging.DEBUG, "postrider")
     inbox = Inbox(Sessions(engine), handlers, "g", reader=Reader(KEYS))
-    error = Steps(inbox, None, handlers, "dead-letter", None, "g").run(record, lambda: None)
+    error = Steps(inbox, 1, "dead-letter", None, "g").run(record, lambda: None)
     engine.dispose()
     told = dict(dead_letter_headers(record, error, skipped=False))["postrider_dead_reason"]
     assert ("Ada" in str(error), "Ada" in told, "Ada" in caplog.text) == (True, not is_encrypted, not is_encrypted)

@@ -11,7 +11,7 @@ from sqlalchemy.orm import Session, sessionmaker
 
 from postrider import Handlers, PermanentError, write_event
 from postrider._base.errors import ConsumerError, UnavailableError, error_class, reason
-from postrider._inbox.attempt import Inbox
+from postrider._inbox.inbox import Inbox
 from postrider._sqlalchemy.sessions import Sessions
 
 ANOTHER_MEMBER = "INSERT INTO inbox_events (consumer_group, event_id) VALUES ('g', 'e1')"

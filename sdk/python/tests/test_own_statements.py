@@ -16,6 +16,7 @@ from test_parking import inbox_of, outcome, replay
 from test_surroundings import BEHIND_PGBOUNCER
 
 from postrider._base.errors import UnavailableError
+from postrider._sqlalchemy.connection import Adapter
 
 ROWS = [("position t", str(n)) for n in range(3)]
 
@@ -97,7 +98,7 @@ def test_a_batch_waits_for_no_other_handlers_marker(db, safe_updates):
 
     ids = [f"{n}-1" for n in range(100)]
     with db.observer.connect() as slow:
-        inbox_of(db.observer).parked.mark(slow, [record("slow")])
+        inbox_of(db.observer).parked.mark(Adapter(slow), [record("slow")])
         assert db.run(run) == ids
 
 

@@ -14,7 +14,7 @@ from test_inbox import note
 from postrider import Handlers, PermanentError
 from postrider._base.errors import ConsumerError, DisconnectedError, RejectedError, reason
 from postrider._inbox import parked_table
-from postrider._inbox.attempt import Inbox
+from postrider._inbox.inbox import Inbox
 from postrider._kafka.dead_letter_headers import dead_letter_headers
 from postrider._sqlalchemy.sessions import Sessions
 

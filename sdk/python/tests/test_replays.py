@@ -15,7 +15,7 @@ from test_positions import CASES
 from postrider import Handlers
 from postrider._base.errors import EarlyReplayError
 from postrider._inbox import parked_table
-from postrider._inbox.attempt import Inbox
+from postrider._inbox.inbox import Inbox
 from postrider._position.position import NONE
 from postrider._sqlalchemy.sessions import Sessions
 
@@ -80,7 +80,7 @@ def test_an_end_of_the_log_from_before_the_replay_is_not_believed(db):
 @once_on("sqlite")
 def test_a_replay_that_waits_holds_only_its_key_and_uses_no_attempt(db):
     worker = Worker(db.observer, add)
-    worker.inbox.originals, worker.inbox._topics = with_positions(db.observer).originals, ["notes"]
+    worker.inbox.originals, worker.inbox.topics = with_positions(db.observer).originals, ["notes"]
     early, keyless = replay(event(1)), replay(event(2, key=None))
     keyless.offset = 1
     for given in (early, keyless):

@@ -14,7 +14,7 @@ from test_inbox import note
 
 from postrider import Handlers, RetryAfter
 from postrider._base.errors import UnreachableError
-from postrider._inbox.attempt import Inbox
+from postrider._inbox.inbox import Inbox
 from postrider._position.server import server_from
 from postrider._sqlalchemy.sessions import Sessions
 
@@ -172,7 +172,7 @@ def test_a_hidden_failover_loses_nothing_while_a_key_holds_the_position(shop, st
     shop.producer.produce(shop.name, "{}", "held", partition=0, headers={"event_id": "held", "event_type": "Held"})
     shop.send(0, "lost")
     with shop.consuming(engine_options={"poolclass": NullPool}) as consumer:
-        event.listen(consumer._steps.inbox._sessions.engine, "do_connect", route)
+        event.listen(consumer._steps.inbox.host.engine, "do_connect", route)
         shop.await_effects("lost")
         with shop.db.observer.connect() as connection, standby.observer.begin() as copy:
             rows = connection.execute(text("SELECT * FROM inbox_watermarks")).mappings().all()

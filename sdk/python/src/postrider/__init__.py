@@ -24,17 +24,40 @@ write_event and Consumer are the synchronous forms, and postrider.testing delive
 """
 
 import sys
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 from ._backlog.policy import OnFailure
 from ._base.errors import PermanentError, RetryAfter
-from ._consumer import AsyncConsumer, Consumer
 from ._decode.reader import ConsumerRecord
-from ._inbox.handlers import Event, Handlers
+from ._handlers import Handlers
+from ._inbox.handlers import Event
 from ._kafka.status import Status
-from ._outbox.cancel import cancel_event, cancel_event_async
 from ._outbox.rows import NewEvent
-from ._outbox.writer import write_event, write_event_async, write_events, write_events_async
-from ._sqlalchemy.tables import add_tables
+
+if TYPE_CHECKING:
+    from ._sqlalchemy import (
+        AsyncConsumer,
+        Consumer,
+        add_tables,
+        cancel_event,
+        cancel_event_async,
+        write_event,
+        write_event_async,
+        write_events,
+        write_events_async,
+    )
+else:
+
+    def __getattr__(name: str) -> object:
+        """The other names need SQLAlchemy, so they are loaded at their first use."""
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return globals().setdefault(name, getattr(import_module("._sqlalchemy", __name__), name))
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *__all__})
+
 
 if "alembic.autogenerate" in sys.modules:  # No revision may drop an outbox, even without add_tables.
     from ._sqlalchemy import autogenerate  # noqa: F401

@@ -1,4 +1,4 @@
-"""The two consumers, which differ only in where their handlers run."""
+"""A consumer's options and its wiring. An adapter subclasses one of the two kinds, and provides the host."""
 
 from __future__ import annotations
 
@@ -8,30 +8,25 @@ import logging
 import os
 import re
 import sys
+from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
+from functools import partialmethod
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any, Self
-
-from sqlalchemy import Engine, SingletonThreadPool, StaticPool
-from sqlalchemy.orm import scoped_session, sessionmaker
+from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from ._backlog.policy import OnFailure, Policy
-from ._base.database import database_of
 from ._decode.reader import Decode, Identify, Reader
-from ._inbox.attempt import Inbox
-from ._inbox.batch import MAX_BATCH, Batches
-from ._inbox.handlers import Handlers
-from ._inbox.pool_share import pool_limit
-from ._inbox.steps import OnDeadLetter, Steps
+from ._inbox.batch import MAX_BATCH
+from ._inbox.handlers import HandlerSet
+from ._inbox.host import Host
+from ._inbox.inbox import Inbox
+from ._inbox.steps import ASYNC_HOOK, OnDeadLetter, Steps
 from ._inbox.workers import Tasks, Threads, Workers
 from ._kafka.settings import Start, starts_at_latest
 from ._kafka.status import Status
-from ._sqlalchemy.sessions import Sessions
 
 if TYPE_CHECKING:
-    from sqlalchemy.ext.asyncio import AsyncEngine, async_scoped_session, async_sessionmaker
-
     from ._kafka.poller import Poller
 
 log = logging.getLogger("postrider")
@@ -39,26 +34,59 @@ log = logging.getLogger("postrider")
 _FORKED = "the consumer runs in process {}, from which this one was forked; enter its block after the fork"
 
 
-class _Base:
+Source = TypeVar("Source")
+
+
+class BaseConsumer(ABC, Generic[Source]):
     def __init__(
         self,
-        sessions: Sessions,
-        handlers: Handlers,
+        engine: Source,
+        handlers: HandlerSet,
+        *,
         kafka: Mapping[str, Any],
         group: str,
         topics: Sequence[str],
-        on_failure: OnFailure,
-        retry_for: timedelta,
-        unknown_type_for: timedelta,
-        create_topics: bool,
-        concurrency: int,
-        batch: int,
-        on_dead_letter: OnDeadLetter | None,
-        continue_on_loss: bool,
-        shutdown_timeout: timedelta,
-        start: Start | None,
-        reader: Reader,
+        on_failure: OnFailure = "dead-letter",
+        retry_for: timedelta = timedelta(minutes=15),
+        unknown_type_for: timedelta = timedelta(minutes=15),
+        create_topics: bool = False,
+        concurrency: int = 1,
+        batch: int = 1,
+        on_dead_letter: OnDeadLetter | None = None,
+        continue_on_loss: bool = False,
+        shutdown_timeout: timedelta = timedelta(seconds=10),
+        start: Start | None = None,
+        key_file: str | os.PathLike[str] | None = None,
+        identify: Identify | None = None,
+        decode: Decode | None = None,
+        payload_columns: bool | None = None,
     ) -> None:
+        """Checks the options, and asks no server.
+
+        Args:
+            kafka: librdkafka's settings, such as bootstrap.servers and sasl.username.
+            on_failure: With "dead-letter", a failed record goes to the topic `<group>.dead`, and its key's later
+                events follow it until you replay them. With "skip", they go on. With "hold", its whole partition waits.
+            retry_for: How long a failing handler is retried. An unavailable database is retried without limit.
+            unknown_type_for: How long a type without a handler is retried. This should outlast a deploy.
+            create_topics: Whether to create missing `topics` too. The dead-letter and replay topics always are.
+            concurrency: How many partitions run at once. It stays below the pool's limit, and is 1 on SQLite.
+            batch: How many events of a partition may share a transaction. If one fails, the handlers before it run
+                again.
+            on_dead_letter: Is called with the event and the exception, once a dead letter is stored.
+            continue_on_loss: Whether to keep no positions in the database, and so to go on when Kafka has deleted
+                unread records. A restored database then misses events. It suits a group whose members have separate
+                databases.
+            shutdown_timeout: How long the end of the block waits for running handlers. Kafka then gets a few seconds
+                more.
+            start: Where a group begins in a topic that it has never read: "earliest" (the default) or "latest".
+            key_file: The relay's protect.encryption_key_file, with which encrypted fields are decrypted.
+            identify: Returns a record's id and type. Where it returns None, the usual ones apply.
+            decode: Gets a record and its handler's model. It returns the payload, a dict to validate, or JSON as bytes.
+            payload_columns: Whether members beside a value's "payload" are the relay's record.value.fields, or the
+                event's own. Without it, such a value is undecodable, unless the handler takes a dict or has a field
+                "payload".
+        """
         if not find_spec("confluent_kafka"):
             raise ImportError("a consumer needs confluent-kafka; install it, or this package with its extra [kafka]")
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,242}", group):
@@ -73,25 +101,26 @@ class _Base:
             raise ValueError(f"batch is {batch!r}; use a whole number from 1 to {MAX_BATCH}")
         if not isinstance(shutdown_timeout, timedelta) or shutdown_timeout < timedelta(0):
             raise ValueError(f"shutdown_timeout is {shutdown_timeout!r}; use one such as timedelta(seconds=30)")
-        self._from_latest, self._has_decode = starts_at_latest(kafka, start), reader.decode is not None
-        _check_engine(sessions.engine)
-        self._is_async, self._handlers = sessions.async_class is not None, handlers
+        self._from_latest, self._has_decode = starts_at_latest(kafka, start), decode is not None
+        reader, host = Reader(key_file, identify, decode, payload_columns), self._host_of(engine)
+        self._is_async, self._handlers = host.bridge is not None, handlers
         handlers._require_kind(is_async=self._is_async, has_decode=self._has_decode)
         if not self._is_async and inspect.iscoroutinefunction(on_dead_letter):
-            raise TypeError("on_dead_letter is async; use AsyncConsumer, or a plain def")
+            raise TypeError(ASYNC_HOOK)
         inbox = Inbox(
-            sessions, handlers, group, list(topics), on_failure, keeps_positions=not continue_on_loss, reader=reader
+            host, handlers, group, list(topics), on_failure, keeps_positions=not continue_on_loss, reader=reader
         )
-        self._steps = Steps(
-            inbox, Batches(inbox, sessions, handlers, batch), handlers, on_failure, on_dead_letter, group
-        )
+        self._steps = Steps(inbox, batch, on_failure, on_dead_letter, group)
         self._policy = Policy(on_failure, retry_for.total_seconds(), unknown_type_for.total_seconds())
-        self._concurrency = _fit_concurrency(sessions.engine, concurrency)
-        self._takes_turns = sessions.engine.dialect.name == "sqlite" or pool_limit(sessions.engine.pool) == 1
+        self._concurrency = _fit_concurrency(host, concurrency)
         self._shutdown_timeout = shutdown_timeout.total_seconds()
         self._kafka, self._group, self._topics, self._create_topics = dict(kafka), group, list(topics), create_topics
         self._poller: Poller | None = None
         self._process: int | None = None  # It has entered the block.
+
+    @abstractmethod
+    def _host_of(self, engine: Source) -> Host:
+        """Fails for one on which no event could ever be applied safely."""
 
     def status(self) -> Status:
         """Says whether the consumer runs, and which events wait for what. It asks no server."""
@@ -116,66 +145,11 @@ class _Base:
         return Poller(self._kafka, self._group, self._topics, self._create_topics, self._from_latest, workers)
 
 
-class Consumer(_Base):
-    """Applies the events of some topics in background threads, for the length of a `with` block.
-
-    A partition's records are applied one at a time. While one waits for a retry, the other keys go on.
-
-    Args:
-        engine: An engine, or your sessionmaker if the handlers need its class and hooks. A scoped session, such as
-            Flask-SQLAlchemy's db.session, stands for the handler's session while that runs.
-        kafka: librdkafka's settings, such as bootstrap.servers and sasl.username.
-        on_failure: With "dead-letter", a failed record goes to the topic `<group>.dead`, and its key's later events
-            follow it until you replay them. With "skip", they go on. With "hold", its whole partition waits.
-        retry_for: How long a failing handler is retried. An unavailable database is retried without limit.
-        unknown_type_for: How long a type without a handler is retried. This should outlast a deploy.
-        create_topics: Whether to create missing `topics` too. The dead-letter and replay topics always are.
-        concurrency: How many partitions are handled at once. It stays below the pool's limit, and is 1 on SQLite.
-        batch: How many events of a partition may share a transaction. If one fails, the handlers before it run again.
-        on_dead_letter: Is called with the event and the exception, once a dead letter is stored.
-        continue_on_loss: Whether to keep no positions in the database, and so to go on when Kafka has deleted unread
-            records. A restored database then misses events. It suits a group whose members have separate databases.
-        shutdown_timeout: How long the end of the block waits for running handlers. Kafka then gets a few seconds more.
-        start: Where a group begins in a topic that it has never read: "earliest", which is the default, or "latest".
-        key_file: The relay's protect.encryption_key_file, with which encrypted fields are decrypted.
-        identify: Returns a record's id and type. Where it returns None, the usual ones apply.
-        decode: Gets a record and its handler's model. It returns the payload, a dict to validate, or JSON as bytes.
-        payload_columns: Whether members beside a value's "payload" are the relay's record.value.fields, or the event's
-            own. Without it, such a value is undecodable, unless the handler takes a dict or has a field "payload".
-    """
-
-    def __init__(
-        self,
-        engine: Engine | sessionmaker[Any] | scoped_session[Any],
-        handlers: Handlers,
-        *,
-        kafka: Mapping[str, Any],
-        group: str,
-        topics: Sequence[str],
-        on_failure: OnFailure = "dead-letter",
-        retry_for: timedelta = timedelta(minutes=15),
-        unknown_type_for: timedelta = timedelta(minutes=15),
-        create_topics: bool = False,
-        concurrency: int = 1,
-        batch: int = 1,
-        on_dead_letter: OnDeadLetter | None = None,
-        continue_on_loss: bool = False,
-        shutdown_timeout: timedelta = timedelta(seconds=10),
-        start: Start | None = None,
-        key_file: str | os.PathLike[str] | None = None,
-        identify: Identify | None = None,
-        decode: Decode | None = None,
-        payload_columns: bool | None = None,
-    ) -> None:
-        options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency, batch
-        reader = Reader(key_file, identify, decode, payload_columns)
-        more = on_dead_letter, continue_on_loss, shutdown_timeout, start, reader
-        super().__init__(Sessions.of_sync(engine), handlers, *options, *more)
-
+class InThreads(BaseConsumer[Source]):
     def __enter__(self) -> Self:
         self._check_start()
         name = f"handler-{self._group}"
-        self._workers = Threads(self._steps, self._policy, self._concurrency, name, takes_turns=self._takes_turns)
+        self._workers = Threads(self._steps, self._policy, self._concurrency, name)
         self._poller, self._process = self._new_poller(self._workers), os.getpid()
         try:
             self._poller.start()
@@ -196,40 +170,13 @@ class Consumer(_Base):
             self._workers.close()
 
 
-class AsyncConsumer(_Base):
-    """This is Consumer for async handlers, which run on the event loop for the length of an `async with` block."""
-
-    def __init__(
-        self,
-        engine: AsyncEngine | async_sessionmaker[Any] | async_scoped_session[Any],
-        handlers: Handlers,
-        *,
-        kafka: Mapping[str, Any],
-        group: str,
-        topics: Sequence[str],
-        on_failure: OnFailure = "dead-letter",
-        retry_for: timedelta = timedelta(minutes=15),
-        unknown_type_for: timedelta = timedelta(minutes=15),
-        create_topics: bool = False,
-        concurrency: int = 4,
-        batch: int = 1,
-        on_dead_letter: OnDeadLetter | None = None,
-        continue_on_loss: bool = False,
-        shutdown_timeout: timedelta = timedelta(seconds=10),
-        start: Start | None = None,
-        key_file: str | os.PathLike[str] | None = None,
-        identify: Identify | None = None,
-        decode: Decode | None = None,
-        payload_columns: bool | None = None,
-    ) -> None:
-        options = kafka, group, topics, on_failure, retry_for, unknown_type_for, create_topics, concurrency, batch
-        reader = Reader(key_file, identify, decode, payload_columns)
-        more = on_dead_letter, continue_on_loss, shutdown_timeout, start, reader
-        super().__init__(Sessions.of_async(engine), handlers, *options, *more)
+class InTasks(BaseConsumer[Source]):
+    if not TYPE_CHECKING:
+        __init__ = partialmethod(BaseConsumer.__init__, concurrency=4)
 
     async def __aenter__(self) -> Self:
         self._check_start()
-        self._workers = Tasks(self._steps, self._policy, self._concurrency, takes_turns=self._takes_turns)
+        self._workers = Tasks(self._steps, self._policy, self._concurrency)
         self._poller, self._process = self._new_poller(self._workers), os.getpid()
         try:
             await asyncio.to_thread(self._poller.start)  # It can wait for a token.
@@ -262,24 +209,11 @@ def _check_threads() -> None:
         )
 
 
-def _check_engine(engine: Engine) -> None:
-    """Refuses an engine on which no event could ever be applied safely."""
-    if isinstance(engine.pool, StaticPool | SingletonThreadPool):
-        raise ValueError(
-            f"the engine has a {type(engine.pool).__name__}, so a handler cannot have a transaction of its own; "
-            "use a database file, or postrider.testing.deliver in a test"
-        )
-    level = engine.get_execution_options().get("isolation_level") or engine.dialect._on_connect_isolation_level
-    # On SQLite, the service may send its own BEGIN.
-    if database_of(engine.dialect) != "sqlite" and str(level).upper() == "AUTOCOMMIT":
-        raise ValueError("the engine is in autocommit mode, so nothing is atomic; use one without it")
-
-
-def _fit_concurrency(engine: Engine, wanted: int) -> int:
+def _fit_concurrency(host: Host, wanted: int) -> int:
     """Leaves the service a connection. SQLite has only one writer at a time."""
-    if engine.dialect.name == "sqlite":
+    if host.database == "sqlite":
         return 1
-    if (connections := pool_limit(engine.pool)) is not None and wanted > (limit := max(1, connections - 1)):
+    if host.max_connections is not None and wanted > (limit := max(1, host.max_connections - 1)):
         log.warning("concurrency is %d instead of %d; raise the engine's pool_size for more", limit, wanted)
         return limit
     return wanted

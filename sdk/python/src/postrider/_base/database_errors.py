@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from typing import Literal
 
-from sqlalchemy import exc
+from .orm import orm_error
 
 # An event is retried without limit only for "database". Either side can cause a "timeout".
 Cause = Literal["database", "timeout", "disconnect", "event"]
@@ -82,8 +82,9 @@ class DatabaseError:
 
 
 def database_error(error: BaseException) -> DatabaseError | None:
-    """Reads a driver's error, or SQLAlchemy's wrapper around one."""
-    driver = error.orig if isinstance(error, exc.DBAPIError) and error.orig else error
+    """Reads a driver's error, or an ORM's wrapper around one."""
+    wrapper = orm_error(error)
+    driver = wrapper.inner if wrapper.is_drivers and wrapper.inner else error
     if driver is error and not any(map(_is_drivers, type(error).__mro__)):
         return None
     # SQLAlchemy's adapter for asyncpg has the server's fields only in its cause.

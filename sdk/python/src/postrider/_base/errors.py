@@ -9,10 +9,8 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import TypeVar
 
-import sqlalchemy
-from sqlalchemy import exc
-
 from .database_errors import DatabaseError, database_error
+from .orm import ORMS, orm_error
 
 _Error = TypeVar("_Error", bound=BaseException)
 # A handler may keep the text of SQLAlchemy's error, and raise its own later.
@@ -20,7 +18,6 @@ _QUOTED_ERROR = re.compile(r"\(\w+(\.\w+)+\) .*\n\[SQL: .*", re.DOTALL)
 # A deadlock ends MySQL's whole transaction, so the rollback to a savepoint then fails with this error.
 _NO_SAVEPOINT = "MySQL 1305"
 _PACKAGE = os.path.dirname(os.path.dirname(__file__))
-_LIBRARIES = tuple(directory + os.sep for directory in (_PACKAGE, sqlalchemy.__path__[0]))
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib") + os.sep
 _INSTALLED = re.compile(r"[/\\](site|dist)-packages[/\\]")
 _CODE_NAME = re.compile(r"[\w.:-]{1,80}")
@@ -127,9 +124,26 @@ def is_outage(error: BaseException, *, connecting: bool) -> bool:
     """Tells a database that did not answer from one that is merely busy."""
     found = stated(error)
     if connecting:
-        return not isinstance(error, exc.TimeoutError) and not (found and found.code.startswith("SQLITE_BUSY"))
-    failure = find(error, exc.DBAPIError)
-    return bool(find(error, OSError) or (failure and failure.connection_invalidated) or (found and found.is_outage))
+        return not orm_error(error).is_pool_timeout and not (found and found.code.startswith("SQLITE_BUSY"))
+    is_disconnect = any(orm_error(inner).is_disconnect for inner in _tree(error))
+    return bool(find(error, OSError) or is_disconnect or (found and found.is_outage))
+
+
+class independent_of_event:  # noqa: N801 - Each event passes several, and contextmanager is slower.
+    """Marks work that is the same for every event, so that its failure never makes a dead letter, and quotes no row."""
+
+    def __init__(self, kind: type[UnavailableError] = UnavailableError) -> None:
+        self._kind = kind
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if isinstance(error, Exception) and not isinstance(error, UnavailableError):
+            cause = orm_error(error).inner or error
+            failure = self._kind(f"cannot use the inbox: {' '.join(str(cause).split()) or type(cause).__name__}")
+            failure.is_outage = is_outage(error, connecting=self._kind is UnreachableError)
+            raise failure from error
 
 
 def error_class(error: BaseException) -> str:
@@ -148,10 +162,14 @@ def summary(error: BaseException) -> str:
     return f"{type(error).__name__} {stated(error) or ''}".strip()
 
 
+def _libraries() -> tuple[str, ...]:
+    return tuple(directory + os.sep for directory in (_PACKAGE, *(orm.directory for orm in ORMS)))
+
+
 def own_frames(error: BaseException) -> list[traceback.FrameSummary]:
     """The libraries' frames would bury the one that matters, which is in the handler."""
-    frames = traceback.extract_tb(error.__traceback__)
-    return [f for f in frames if not f.filename.startswith(_LIBRARIES) and "contextlib" not in f.filename]
+    frames, libraries = traceback.extract_tb(error.__traceback__), _libraries()
+    return [f for f in frames if not f.filename.startswith(libraries) and "contextlib" not in f.filename]
 
 
 def source(error: BaseException) -> tuple[str, str]:
@@ -161,7 +179,8 @@ def source(error: BaseException) -> tuple[str, str]:
     if isinstance(error, ConsumerError):
         return "", ""
     frames = [(frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__)]
-    frames = [f for f in frames if not f[0].startswith((*_LIBRARIES, "<"))]
+    foreign = (*_libraries(), "<")
+    frames = [f for f in frames if not f[0].startswith(foreign)]
     own = [f for f in frames if not _INSTALLED.search(f[0]) and not f[0].startswith(_STANDARD_LIBRARY)]
     own = own or [f for f in frames if _INSTALLED.search(f[0])][:1]
     place = f"{os.path.basename(own[-1][0])}:{own[-1][1]}" if own else ""
@@ -180,14 +199,14 @@ def reason(error: BaseException, *, is_secret: bool = False) -> str:
         return summary(error) + "".join(f" at {f.filename}:{f.lineno}" for f in own_frames(error)[-1:])
     if isinstance(error, BaseExceptionGroup):
         return "; ".join(map(reason, error.exceptions))
-    if database_error(error) or isinstance(error, exc.PendingRollbackError):  # The latter repeats an earlier error.
+    if database_error(error) or orm_error(error).is_repeat:
         return summary(error)
     try:
-        text = str(error.orig if isinstance(error, exc.StatementError) else error)
+        text = str(orm_error(error).inner or error)
         for inner in _tree(error, contexts=True):
             if found := database_error(inner):
                 text = found.hide_in(text)
-            elif isinstance(inner, exc.PendingRollbackError):
+            elif orm_error(inner).is_repeat:
                 text = text.replace(str(inner), type(inner).__name__)
     except Exception:  # The handler's own __str__ has failed.
         return type(error).__name__

@@ -1,46 +1,41 @@
 """Runs the inbox's statements with its schema's name, so that no search_path or USE of a handler diverts them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import lru_cache
-from typing import Any
 from weakref import WeakKeyDictionary
 
-from sqlalchemy import Connection, CursorResult, Dialect, Engine, TextClause, text
+from .database import for_text, quoted
+from .port import Connection, Result
 
-from .._sqlalchemy.names import for_text, quoted
-from .database import database_of
-
-_POSTGRES = text("""SELECT nspname FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid
-    WHERE pg_class.oid = to_regclass('inbox_events')""")
+_POSTGRES = """SELECT nspname FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid
+    WHERE pg_class.oid = to_regclass('inbox_events')"""
 _TABLE = re.compile(r"\binbox_(?:events|horizon|parked|watermarks)\b")
 # It locks nothing. MariaDB's sql_safe_updates refuses a condition without a key, such as 1 = 0.
 EMPTY_WRITE = "DELETE FROM inbox_parked WHERE consumer_group = '' AND event_id IS NULL"
-_SCHEMAS: WeakKeyDictionary[Engine, str] = WeakKeyDictionary()
+_SCHEMAS: WeakKeyDictionary[object, str] = WeakKeyDictionary()
 
 
 def find_schema(connection: Connection) -> None:
     """Asks once for each engine, before its first handler. A missing table is looked for again."""
-    database = database_of(connection.dialect)
-    if database != "sqlite" and connection.engine not in _SCHEMAS:
+    database = connection.database
+    if database != "sqlite" and connection.source not in _SCHEMAS:
         with connection.begin():
-            schema = connection.scalar(_POSTGRES if database == "postgres" else text("SELECT DATABASE()"))
+            schema = connection.execute(_POSTGRES if database == "postgres" else "SELECT DATABASE()").scalar()
         if schema:
-            _SCHEMAS[connection.engine] = quoted(database, schema)
+            _SCHEMAS[connection.source] = quoted(database, schema)
 
 
 def quoted_schema(connection: Connection) -> str:
-    return _SCHEMAS.get(connection.engine, "")
+    return _SCHEMAS.get(connection.source, "")
 
 
 @contextmanager
 def on_primary(connection: Connection) -> Iterator[None]:
     """Is a transaction for the consumer's own reads. Its first write keeps a proxy from asking a replica that lags."""
     with connection.begin():
-        if connection.dialect.name != "sqlite":
+        if connection.database != "sqlite":
             run(connection, EMPTY_WRITE)
         yield
 
@@ -49,7 +44,7 @@ def session_setting(connection: Connection, name: str) -> str:
     """Asks MySQL once for each connection. ProxySQL would pin one that has used a variable with @."""
     known: dict[str, str] = connection.info.setdefault("postrider_settings", {})
     if name not in known:
-        known[name] = as_text(run(connection, f"SHOW SESSION VARIABLES LIKE '{name}'").one()[1])
+        known[name] = as_text(run(connection, f"SHOW SESSION VARIABLES LIKE '{name}'").rows[0][1])
     return known[name]
 
 
@@ -58,29 +53,12 @@ def as_text(value: object) -> str:
     return value.decode() if isinstance(value, bytes) else str(value)
 
 
-def run(
-    connection: Connection, statement: str, row: Mapping[str, object] | None = None
-) -> CursorResult[*tuple[Any, ...]]:
+def run(connection: Connection, statement: str, row: Mapping[str, object] | None = None) -> Result:
     return connection.execute(_qualified(statement, quoted_schema(connection)), row)
 
 
-def run_on_driver(
-    connection: Connection, statement: str, row: Mapping[str, object]
-) -> tuple[int, Sequence[Sequence[Any]]]:
-    """Returns the count of rows, and the rows. It is for the statements of every event, inside its transaction."""
-    sql, order = _compiled(statement, quoted_schema(connection), connection.dialect)
-    values: Any = row if order is None else tuple(row[name] for name in order)
-    cursor, driver = None, connection.connection
-    try:
-        cursor = driver.cursor()
-        cursor.execute(sql, values)
-        # Reading a description is slow in psycopg.
-        rows = cursor.fetchall() if "RETURNING" in statement or statement.startswith("SELECT") else ()
-        count = cursor.rowcount
-        cursor.close()
-    except BaseException as error:  # SQLAlchemy wraps it, and drops a connection that is lost or was interrupted.
-        connection._handle_dbapi_exception(error, sql, None, cursor, None)
-    return count, rows
+def run_on_driver(connection: Connection, statement: str, row: Mapping[str, object]) -> Result:
+    return connection.execute_on_driver(_qualified(statement, quoted_schema(connection)), row)
 
 
 def numbered(template: str, values: Sequence[str], separator: str = ", ") -> tuple[str, dict[str, str]]:
@@ -90,12 +68,6 @@ def numbered(template: str, values: Sequence[str], separator: str = ", ") -> tup
 
 
 @lru_cache(maxsize=512)
-def _compiled(statement: str, schema: str, dialect: Dialect) -> tuple[str, Sequence[str] | None]:
-    compiled = _qualified(statement, schema).compile(dialect=dialect)
-    return compiled.string, compiled.positiontup if compiled.positional else None
-
-
-@lru_cache(maxsize=256)
-def _qualified(statement: str, schema: str) -> TextClause:
+def _qualified(statement: str, schema: str) -> str:
     prefix = f"{for_text(schema)}." if schema else ""
-    return text(_TABLE.sub(lambda name: prefix + name[0], statement))
+    return _TABLE.sub(lambda name: prefix + name[0], statement)

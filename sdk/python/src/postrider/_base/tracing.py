@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-
-from .._backlog.delivery import Delivery
+from typing import Protocol
 
 try:
     from opentelemetry import context, trace
@@ -16,6 +15,19 @@ else:
     _tracer = trace.get_tracer("postrider")
 
 
+class Traced(Protocol):
+    """This is the part of a delivery that its span needs."""
+
+    group: str
+    topic: str
+    id: str
+
+    @property
+    def headers(self) -> dict[str, bytes]: ...
+
+    def header(self, *names: str) -> str: ...
+
+
 def current_trace() -> dict[str, str]:
     """Returns traceparent and tracestate, or nothing outside a span."""
     headers: dict[str, str] = {}
@@ -24,7 +36,7 @@ def current_trace() -> dict[str, str]:
     return headers
 
 
-def continued_trace(record: Delivery) -> AbstractContextManager[None]:
+def continued_trace(record: Traced) -> AbstractContextManager[None]:
     """Runs a handler in a span whose parent is the writer's. Without an SDK, there can only be a trace to pass on."""
     if _propagator and (
         "traceparent" in record.headers or not isinstance(trace.get_tracer_provider(), trace.ProxyTracerProvider)
@@ -41,7 +53,7 @@ def untraced() -> AbstractContextManager[object]:
 
 
 @contextmanager
-def _span(record: Delivery, propagator: "TraceContextTextMapPropagator") -> Iterator[None]:
+def _span(record: Traced, propagator: "TraceContextTextMapPropagator") -> Iterator[None]:
     attributes = {
         "messaging.system": "kafka",
         "messaging.operation.name": "process",

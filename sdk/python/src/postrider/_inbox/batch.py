@@ -5,27 +5,22 @@ import time
 import types
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator, Iterator, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import AbstractContextManager, suppress
 from contextvars import Context, copy_context
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from sqlalchemy import Connection, Transaction
-from sqlalchemy.util import await_only, greenlet_spawn
-
 from .._backlog.delivery import Delivery
-from .._base.database import require_transaction
-from .._base.errors import ConsumerError, summary
-from .._base.sql import numbered, on_primary, run_on_driver
+from .._base.errors import ConsumerError, independent_of_event, summary
+from .._base.port import Connection, Transaction
 from .._base.tracing import continued_trace
 from .._outbox.cause import handlers_on, set_cause
-from .._sqlalchemy.handler_session import ROLLED_BACK
-from .._sqlalchemy.sessions import Sessions
-from .attempt import APPLIED, HOOK_FAILED, IGNORED, Inbox
-from .connections import independent_of_event
-from .handlers import Handlers
-from .inbox_table import Claim
+from .attempt import APPLIED, HOOK_FAILED, IGNORED
+from .claim import Claim
+from .handlers import Entry, Event
+from .host import ROLLED_BACK, Bridge
+from .inbox import Inbox
 
 log = logging.getLogger("postrider")
 
@@ -36,8 +31,8 @@ _DUPLICATE = "one of its events may be a duplicate"
 
 
 class Batches:
-    def __init__(self, inbox: Inbox, sessions: Sessions, handlers: Handlers, size: int) -> None:
-        self._inbox, self._sessions, self._handlers, self.size = inbox, sessions, handlers, size
+    def __init__(self, inbox: Inbox, size: int) -> None:
+        self._inbox, self.size = inbox, size
 
     def apply(
         self, records: Sequence[Delivery], reach: Callable[[Delivery], None], before_commit: Callable[[], None]
@@ -46,12 +41,14 @@ class Batches:
         with self._inbox.connections.connect_for(records[0]) as connection:
             with independent_of_event():
                 outcomes = self._plan(connection, records)
-                has_bare_id = _has_bare_id(connection, records[: len(outcomes)])
+                # These are of CloudEvents, which may have been stored without their source.
+                bare_ids = [record.bare_id for record in records[: len(outcomes)] if record.bare_id]
+                has_bare_id = self._inbox.table.has_any(connection, bare_ids)
             if has_bare_id:
                 raise ConsumerError(_DUPLICATE)
             if new := [record for record, outcome in zip(records, outcomes, strict=False) if outcome == APPLIED]:
                 with connection.begin() as transaction, handlers_on(connection):
-                    _Batch(self._inbox, self._sessions, self._handlers, transaction, new, reach, before_commit).run()
+                    Batch(self._inbox, connection, transaction, new, reach, before_commit).run()
                 self._inbox.applied[new[0].topic, new[0].partition] += len(new)
             return outcomes
 
@@ -62,7 +59,7 @@ class Batches:
             self._inbox.identify(record)
         parked = self._inbox.parked.among(connection, records)
         for record in records:
-            if self._handlers._ignores(record.type):
+            if self._inbox.handlers._ignores(record.type):
                 outcomes.append(IGNORED)
             elif self._is_usual(record) and record not in parked:
                 outcomes.append(APPLIED)
@@ -72,31 +69,28 @@ class Batches:
         return outcomes
 
     def _is_usual(self, record: Delivery) -> bool:
-        place, entry = (record.topic, record.partition), self._handlers._types.get(record.type)
+        place, entry = (record.topic, record.partition), self._inbox.handlers._types.get(record.type)
         # Any event of the last owner's last batch may have killed it, which only single attempts can show.
         is_suspect = record.offset < self._inbox.suspects.get(place, 0) and self._inbox.applied[place] < self.size
-        return bool(record.id and entry and not is_suspect and not self._sessions.has_own_commit(entry))
+        return bool(record.id and entry and not is_suspect and self._inbox.host.can_batch(entry))
 
 
 @dataclass
-class _Batch:
+class Batch:
+    """The events of one transaction, which the host takes one at a time."""
+
     inbox: Inbox
-    sessions: Sessions
-    handlers: Handlers
+    connection: Connection
     transaction: Transaction
     records: list[Delivery]
     reach: Callable[[Delivery], None]
     before_commit: Callable[[], None]
 
     def run(self) -> None:
-        self._turn, self._todo, paused = self._turns(), deque(self.records), list[_Paused]()
-        connection = self.transaction.connection
-        options = connection.get_execution_options()
+        self._turn, self._todo, paused, host = self._turns(), deque(self.records), list[_Paused](), self.inbox.host
         try:
             while self._todo:
-                connection._execution_options = options  # A handler may have chosen a schema_translate_map.
-                next(self._turn)
-                paused.append(_Paused(self._todo[0], self._serve(), self.sessions))
+                paused.append(_Paused(self._todo[0], host.run_batch(self.connection, self), host.bridge))
                 paused[-1].resume()
             next(self._turn, None)
             self.transaction.commit()
@@ -111,33 +105,25 @@ class _Batch:
             except (Exception, SystemExit) as error:
                 log.error(HOOK_FAILED, each.record, summary(error))
 
-    def _serve(self) -> Generator[None]:
-        """Runs handlers in one session, and pauses between its before_commit and after_commit hooks.
+    def take(self) -> tuple[Entry, Event[Any]]:
+        """Ends the last event's turn, and begins that of the next."""
+        next(self._turn)
+        self._record = self._todo.popleft()
+        return self.inbox.handlers._decode(self._record, self.inbox.reader)
 
-        A new session costs as much as a statement, so the next event gets this one if nothing could tell them apart.
-        """
-        decode, reader, record = self.handlers._decode, self.inbox.reader, self._todo.popleft()
-        entry, event = decode(record, reader)
-        with self.sessions.joined(self.transaction.connection, entry) as (session, for_handler):
-            state = self.sessions.context is nullcontext and session._postrider_state(for_handler)
-            while True:
-                with continued_trace(record):
-                    context = copy_context()
-                    set_cause(self.transaction.connection, record)
-                    self.sessions.call(entry, session, for_handler, event)
-                    is_same = state and self._todo and self._todo[0].type == record.type and context == copy_context()
-                    if not is_same or session._postrider_state(for_handler) != state:
-                        session._postrider_prepare()
-                        break
-                next(self._turn)
-                entry, event = decode(record := self._todo.popleft(), reader)
-            yield
+    def handling(self) -> AbstractContextManager[None]:
+        """Surrounds the handler of the event that was taken, and its hooks that precede the commit."""
+        set_cause(self.connection, self._record)
+        return continued_trace(self._record)
+
+    def has_next_of_its_type(self) -> bool:
+        return bool(self._todo) and self._todo[0].type == self._record.type
 
     def _turns(self) -> Iterator[None]:
         """Yields before each handler, whose event then has its inbox row. It ends with the proof of those rows."""
-        connection, deadline = self.transaction.connection, time.monotonic() + _TIME_LIMIT
+        connection, deadline = self.connection, time.monotonic() + _TIME_LIMIT
         # SQLite has no round trips to save, and no way to keep a handler's COMMIT from saving the later events' rows.
-        for part in [[each] for each in self.records] if connection.dialect.name == "sqlite" else [self.records]:
+        for part in [[each] for each in self.records] if connection.database == "sqlite" else [self.records]:
             claim = self._claim(connection, part)
             for record in part:
                 if time.monotonic() > deadline:
@@ -152,39 +138,28 @@ class _Batch:
 
     def _claim(self, connection: Connection, records: list[Delivery]) -> Claim:
         with independent_of_event():
-            require_transaction(connection)
-            claim = Claim(connection, self.inbox.parked, records, contested=True)
+            connection.require_transaction()
+            claim = Claim(connection, self.inbox.table, records, contested=True)
             if claim.server:
                 self.inbox.connections.admit(records[0], claim.server)
-            if claim.is_new and not self.inbox.before_horizon(connection, min(map(Delivery.origin_seconds, records))):
+            oldest = min(map(Delivery.origin_seconds, records))
+            if claim.is_new and not self.inbox.table.before_horizon(connection, oldest):
                 claim.begin()
                 return claim
         raise ConsumerError(_DUPLICATE)
 
 
-def _has_bare_id(connection: Connection, records: Sequence[Delivery]) -> bool:
-    """Looks for CloudEvents that were stored without their source, in a transaction that is not the handlers'."""
-    ids, row = numbered("{}", [record.bare_id for record in records if record.bare_id])
-    if not row:
-        return False
-    # The subquery hides the name from the planner, which would scan a group that its statistics lack.
-    group = "(SELECT CAST(:group AS text))" if connection.dialect.name == "postgresql" else ":group"
-    find = f"SELECT 1 FROM inbox_events WHERE consumer_group = {group} AND event_id IN ({ids})"
-    with on_primary(connection):
-        return bool(run_on_driver(connection, find, row | {"group": records[0].group})[1])
-
-
 class _Paused:
-    """Runs a session's two halves in a context of its own, so that nothing of one event reaches the next."""
+    """Runs both halves of run_batch in a context of their own, so that nothing of one event reaches the next."""
 
-    def __init__(self, record: Delivery, halves: Generator[None], sessions: Sessions) -> None:
+    def __init__(self, record: Delivery, halves: Generator[None], bridge: Bridge | None) -> None:
         self.record, self._halves = record, halves
-        self._context, self._is_async = copy_context(), sessions.async_class is not None
+        self._context, self._bridge = copy_context(), bridge
 
     def resume(self, failure: Exception | None = None) -> None:
         half = partial(self._halves.throw, failure) if failure else partial(next, self._halves, None)
-        if self._is_async:
-            await_only(_within(self._context, greenlet_spawn(half)))
+        if self._bridge:
+            self._bridge.wait(_within(self._context, self._bridge.spawn(half)))
         else:
             self._context.run(half)
 

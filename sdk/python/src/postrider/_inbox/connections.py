@@ -3,28 +3,29 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from sqlalchemy import Connection, Engine, exc
-
 from .._backlog.delivery import Delivery
 from .._backlog.policy import wait_kind
+from .._base.database import MYSQL
 from .._base.errors import (
     DisconnectedError,
     LockedError,
     OutageError,
     UnavailableError,
     UnreachableError,
-    is_outage,
+    independent_of_event,
     stated,
     summary,
 )
+from .._base.port import Connection
 from .._base.sql import find_schema, on_primary
 from .._outbox.table import describe_ahead
 from .._position.server import Server, mysql_server
+from .host import Host
 
 
 class Connections:
-    def __init__(self, engine: Engine, *, keeps_positions: bool) -> None:
-        self._engine, self._keeps_positions = engine, keeps_positions
+    def __init__(self, host: Host, *, keeps_positions: bool) -> None:
+        self._host, self._keeps_positions = host, keeps_positions
         # While these differ, no handler runs and no position rises, because a failover may have lost effects.
         self.outages = self.settled_outages = 0
         self.server: Server | None = None  # The positions were last read here.
@@ -33,16 +34,17 @@ class Connections:
     def connect(self) -> Iterator[Connection]:
         try:
             with independent_of_event(UnreachableError):
-                connection = self._engine.connect()
-            with connection:
-                try:
-                    with independent_of_event():
-                        find_schema(connection)
-                    yield connection
-                except UnavailableError as error:
-                    if error.is_outage:  # The connection may stay read-only, or lead to the former primary.
-                        connection.invalidate()
-                    raise
+                connection = self._host.connect()
+            try:
+                with independent_of_event():
+                    find_schema(connection)
+                yield connection
+            except UnavailableError as error:
+                if error.is_outage:  # The connection may stay read-only, or lead to the former primary.
+                    connection.discard()
+                raise
+            finally:
+                connection.close()
         except UnavailableError as error:
             self.outages += error.is_outage and self._keeps_positions
             raise
@@ -69,7 +71,7 @@ class Connections:
 
     def _mysql_server(self, connection: Connection) -> Server | None:
         """Asks a connection once, and again if a round has found another server, to which a proxy may have moved it."""
-        if not (known := self.server) or connection.dialect.name not in ("mysql", "mariadb"):
+        if not (known := self.server) or connection.database not in MYSQL:
             return None
         found: Server | None = connection.info.get("postrider_server")
         if not found or not known.is_same(found):
@@ -85,30 +87,13 @@ def _blame_database(connection: Connection, error: BaseException) -> None:
     if isinstance(error, LockedError):
         return
     if isinstance(error, UnavailableError):
-        connection.invalidate()  # After a failover, this connection may lead to the former primary.
+        connection.discard()  # After a failover, this connection may lead to the former primary.
     elif not isinstance(error, Exception) or wait_kind(error) not in ("retriable", "timeout"):
         return
     elif cause == "database":
-        connection.invalidate()
+        connection.discard()
         raise UnavailableError(f"waiting for the database: {summary(error)}") from error
-    elif cause == "disconnect" or connection.invalidated:
-        limit = "wait_timeout" if connection.dialect.name != "postgresql" else "idle_in_transaction_session_timeout"
+    elif cause == "disconnect" or connection.is_lost:
+        limit = "wait_timeout" if connection.database != "postgres" else "idle_in_transaction_session_timeout"
         message = f"the connection was lost ({summary(error)}); if that repeats, the handler may outlast {limit}"
         raise DisconnectedError(f"{message}, or a time limit of its own") from error
-
-
-class independent_of_event:  # noqa: N801 - Each event passes several, and contextmanager is slower.
-    """Marks work that is the same for every event, so that its failure never makes a dead letter, and quotes no row."""
-
-    def __init__(self, kind: type[UnavailableError] = UnavailableError) -> None:
-        self._kind = kind
-
-    def __enter__(self) -> None:
-        pass
-
-    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
-        if isinstance(error, Exception) and not isinstance(error, UnavailableError):
-            cause = error.orig if isinstance(error, exc.StatementError) else error
-            failure = self._kind(f"cannot use the inbox: {' '.join(str(cause).split()) or type(cause).__name__}")
-            failure.is_outage = is_outage(error, connecting=self._kind is UnreachableError)
-            raise failure from error

@@ -4,11 +4,9 @@ import inspect
 from collections.abc import Callable, Iterator
 from functools import partial
 from types import SimpleNamespace
-from typing import Any, get_type_hints
+from typing import get_type_hints
 
-from sqlalchemy.orm import Session
-
-Handler = Callable[[Any, Any], object]
+Handler = Callable[..., object]
 
 GENERATOR = "is a generator, whose body would never run; remove yield, and call write_event for a follow-up event"
 _RETRY_LIBRARIES = ("tenacity", "stamina", "backoff", "retrying", "retry")
@@ -34,8 +32,8 @@ def check_handler(event_type: str, handler: Handler, *, is_async: bool) -> None:
         raise TypeError(f"the handler of {event_type} is async; use AsyncConsumer, or a plain def")
 
 
-def session_class_of(handler: Handler) -> type | None:
-    """Returns the class of Session or AsyncSession that the first parameter names, such as SQLModel's."""
+def first_annotation(handler: Handler) -> type | None:
+    """Returns the class that the first parameter names, from which an adapter can tell what to pass."""
     names = {name: value for f in _layers(handler) for name, value in getattr(f, "__globals__", {}).items()}
     try:
         first = next(iter(inspect.signature(handler).parameters.values())).annotation
@@ -43,8 +41,7 @@ def session_class_of(handler: Handler) -> type | None:
         named = get_type_hints(SimpleNamespace(__annotations__={"first": first}), names)["first"]
     except Exception:
         return None
-    is_session = isinstance(named, type) and (issubclass(named, Session) or hasattr(named, "sync_session_class"))
-    return named if is_session else None
+    return named if isinstance(named, type) else None
 
 
 def _layers(handler: Handler) -> Iterator[object]:

@@ -3,31 +3,23 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Protocol, TypeVar, overload
-
-from sqlalchemy.orm import Session
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from .._backlog.delivery import Delivery
 from .._base.errors import RejectedError, UnknownTypeError
 from .._decode.decoder import Decoder
 from .._decode.reader import Reader
-from .functions import Handler, check_handler, session_class_of
-
-if TYPE_CHECKING:
-    from sqlalchemy.ext.asyncio import AsyncSession
-    from typing_extensions import TypeForm
+from .functions import Handler, check_handler, first_annotation
 
 log = logging.getLogger("postrider")
 
 _MAX_LOGGED_TYPES = 100
 
 Payload = TypeVar("Payload")
-_Sync = TypeVar("_Sync", bound=Session)
-_Async = TypeVar("_Async", bound="AsyncSession")
 
 
 @dataclass(frozen=True)
@@ -49,39 +41,22 @@ class Event(Generic[Payload]):
 class Entry(NamedTuple):
     decoder: Decoder
     handler: Handler
-    session_class: type | None
+    annotation: type | None  # This is the class of its first parameter.
 
 
-class _Decorator(Protocol[Payload]):
-    @overload
-    def __call__(self, handler: Callable[[_Sync, Event[Payload]], None]) -> Callable[[_Sync, Event[Payload]], None]: ...
-
-    @overload
-    def __call__(
-        self, handler: Callable[[_Async, Event[Payload]], Awaitable[None]]
-    ) -> Callable[[_Async, Event[Payload]], Awaitable[None]]: ...
-
-
-class Handlers:
-    """The event types that a consumer knows. Any other type waits for the deploy that brings its handler."""
+class HandlerSet:
+    """Each adapter has a subclass, whose method `on` has the types of that adapter's handlers."""
 
     def __init__(self) -> None:
         self._types: dict[str, Entry | None] = {}
         self._ignores_others = False
         self._logged: set[str] = set()
 
-    def on(self, event_type: str, model: TypeForm[Payload]) -> _Decorator[Payload]:
-        """Registers a handler. What it changes through its session commits together with the inbox row.
-
-        The model is a pydantic model, or another type that pydantic can validate, such as a dataclass or dict.
-        With `Model | None` the handler also gets tombstones, and with bytes it gets the value undecoded.
-        Consumer needs plain functions that take a Session, and AsyncConsumer async ones that take an AsyncSession.
-        """
-
+    def _on(self, event_type: str, model: object) -> Any:  # noqa: ANN401 - The subclass has the types.
         decoder = Decoder(model)
 
-        def register(handler: Any) -> Any:  # noqa: ANN401 - _Decorator has the types.
-            self._add(event_type, Entry(decoder, handler, session_class_of(handler)))
+        def register(handler: Any) -> Any:  # noqa: ANN401
+            self._add(event_type, Entry(decoder, handler, first_annotation(handler)))
             return handler
 
         return register

@@ -7,11 +7,10 @@ import time
 from collections.abc import Callable, Collection
 from typing import NamedTuple
 
-from sqlalchemy import Connection
-
 from .._backlog.delivery import Delivery
 from .._backlog.partition import Place
 from .._base.errors import EarlyReplayError
+from .._base.port import Connection
 from .._base.sql import on_primary, run
 from .._position.position import NONE, replay_waits, row_of
 from .inbox_table import FIND

@@ -8,11 +8,9 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from sqlalchemy import Connection
-
 from .._backlog.delivery import Delivery
 from .._backlog.policy import OnFailure
-from .._base.database import database_of
+from .._base.port import Connection
 from .._base.sql import as_text, numbered, on_primary, run, run_on_driver, session_setting
 from .._position.server import POSTGRES_START, Server
 from .key_queues import KeyQueues
@@ -109,7 +107,7 @@ class ParkedTable:
                 self.unpark(connection, record)
                 return
             insert = f"{_INTO} VALUES (:group, :id, :topic, :key, :partition, :offset) {self._on_conflict}"
-            if connection.dialect.name != "postgresql":
+            if connection.database != "postgres":
                 run(connection, insert, self._row(record))
             elif started := run(connection, f"{insert} RETURNING {POSTGRES_START}", self._row(record)).scalar():
                 admit(Server(str(started)))
@@ -123,7 +121,7 @@ class ParkedTable:
 
     def release(self, connection: Connection, record: Delivery) -> None:
         with on_primary(connection):
-            for parked_id in run(connection, _RELEASED, self._row(record)).scalars().all():
+            for parked_id in run(connection, _RELEASED, self._row(record)).scalars():
                 self._delete(connection, as_text(parked_id))
 
     # On MySQL, a handler's DDL commits its inbox row, and the process can die before it finds out. So a marker stands
@@ -137,8 +135,8 @@ class ParkedTable:
         markers = [self._marker(record) for record in records]
         if markers[1:] and not _refuses_joins(connection):
             rows, ids = numbered("SELECT '' AS owner, {} AS id", markers, " UNION ALL ")
-            return run_on_driver(connection, _UNMARK_ALL.format(rows), ids)[0] == len(markers)
-        return all(run_on_driver(connection, _UNMARK, {"id": marker})[0] for marker in markers)
+            return run_on_driver(connection, _UNMARK_ALL.format(rows), ids).count == len(markers)
+        return all(run_on_driver(connection, _UNMARK, {"id": marker}).count for marker in markers)
 
     def is_unfinished(self, connection: Connection, record: Delivery) -> bool:
         applied = "EXISTS (SELECT 1 FROM inbox_events WHERE consumer_group = :owner AND event_id = :event)"
@@ -177,7 +175,7 @@ class ParkedTable:
             f"UNION SELECT event_id FROM inbox_parked WHERE consumer_group = :group AND event_id IN ({listed})"
         )
         with on_primary(connection):
-            rows = run_on_driver(connection, query, row | {"group": self._group, "topic": records[0].topic})[1]
+            rows = run_on_driver(connection, query, row | {"group": self._group, "topic": records[0].topic}).rows
         found = {as_text(name) for (name,) in rows}
         return {record for record, name in names.items() if name in found}
 
@@ -190,7 +188,7 @@ class ParkedTable:
         with on_primary(connection):
             if keys.loaded_at == -math.inf:  # Older members leave the rows of events that they have applied.
                 applied = f"SELECT event_id FROM {_OF_TOPIC} AND {_APPLIED} LIMIT 1000"
-                for parked_id in run(connection, applied, row).scalars().all():
+                for parked_id in run(connection, applied, row).scalars():
                     self._delete(connection, parked_id)
             distinct = f"SELECT DISTINCT record_key FROM {_OF_TOPIC} LIMIT {MAX_KEYS + 1}"
             loaded = frozenset(key and as_text(key) for key in run(connection, distinct, row).scalars())
@@ -202,4 +200,4 @@ class ParkedTable:
 
 
 def _refuses_joins(connection: Connection) -> bool:
-    return database_of(connection.dialect) == "mariadb" and session_setting(connection, "sql_safe_updates") == "ON"
+    return connection.database == "mariadb" and session_setting(connection, "sql_safe_updates") == "ON"

@@ -6,13 +6,7 @@ from collections import deque
 from concurrent.futures import Future
 from weakref import WeakKeyDictionary
 
-from sqlalchemy import Pool, QueuePool
-
 _lock = threading.Lock()
-
-
-def pool_limit(pool: Pool) -> int | None:
-    return pool.size() + pool._max_overflow if isinstance(pool, QueuePool) and pool._max_overflow >= 0 else None
 
 
 class PoolShare:
@@ -42,9 +36,9 @@ class PoolShare:
                 self._free += 1
 
 
-_shares: WeakKeyDictionary[Pool, PoolShare] = WeakKeyDictionary()
+_shares: WeakKeyDictionary[object, PoolShare] = WeakKeyDictionary()
 
 
-def share_of(pool: Pool) -> PoolShare:
+def share_of(pool: object, connections: int | None) -> PoolShare:
     with _lock:
-        return _shares.setdefault(pool, PoolShare(pool_limit(pool)))
+        return _shares.setdefault(pool, PoolShare(connections))

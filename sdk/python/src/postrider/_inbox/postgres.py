@@ -5,10 +5,7 @@ flag: a setting that means nothing to a running transaction, ends with it, and i
 PostgreSQL 14 on.
 """
 
-from typing import Any
-
-from sqlalchemy import Connection
-
+from .._base.port import Connection
 from .._base.sql import run_on_driver
 
 _FLAG = "default_transaction_read_only"
@@ -23,8 +20,8 @@ ALLOW_COMMIT = "CLOSE postrider_batch"
 
 def flag(connection: Connection) -> str | None:
     """Returns "on" or "off", or None if the driver or the server does not say."""
-    driver: Any = connection.connection.driver_connection
-    if connection.dialect.driver == "asyncpg":
+    driver = connection.driver
+    if hasattr(driver, "get_settings"):  # It is asyncpg.
         return getattr(driver.get_settings(), _FLAG, None)
     info = getattr(driver, "info", None)
     return info.parameter_status(_FLAG) if info else None
@@ -40,12 +37,12 @@ def is_intact(connection: Connection, flag_before: str | None, transaction: obje
     """Reports whether the inbox row has been committed, or will be by a COMMIT."""
     if flag_before == "off" and flag(connection) == "on" and _status(connection) == _IN_TRANSACTION:
         return True
-    return bool(run_on_driver(connection, _NOT_ABORTED, {"transaction": transaction})[1][0][0])
+    return bool(run_on_driver(connection, _NOT_ABORTED, {"transaction": transaction}).scalar())
 
 
 def _status(connection: Connection) -> int | None:
     """asyncpg does not tell a failed transaction from a sound one."""
-    driver: Any = connection.connection.driver_connection
-    if connection.dialect.driver == "asyncpg":
+    driver = connection.driver
+    if hasattr(driver, "is_in_transaction"):
         return None if driver.is_in_transaction() else _IDLE
     return getattr(getattr(driver, "info", None), "transaction_status", None)

@@ -7,33 +7,28 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from sqlalchemy.util import await_only
-
 from .._backlog.delivery import Delivery, Step
 from .._backlog.policy import OnFailure, wait_kind
 from .._base.errors import ConsumerError, DisconnectedError, EarlyReplayError, error_class, own_frames, reason, summary
-from .attempt import APPLIED, IGNORED, Inbox
+from .attempt import APPLIED, IGNORED
 from .batch import Batches
-from .handlers import Event, Handlers
+from .handlers import Event
+from .inbox import Inbox
 from .metrics import Metrics
 
 log = logging.getLogger("postrider")
+
+ASYNC_HOOK = "on_dead_letter is async; use AsyncConsumer, or a plain def"
 
 OnDeadLetter = Callable[[Event[Any], BaseException], object]
 
 
 class Steps:
     def __init__(
-        self,
-        inbox: Inbox,
-        batches: Batches,
-        handlers: Handlers,
-        on_failure: OnFailure,
-        on_dead_letter: OnDeadLetter | None,
-        group: str,
+        self, inbox: Inbox, batch: int, on_failure: OnFailure, on_dead_letter: OnDeadLetter | None, group: str
     ) -> None:
-        self.inbox, self.batches, self.metrics = inbox, batches, Metrics(group)
-        self._handlers, self._holds, self._on_dead_letter = handlers, on_failure == "hold", on_dead_letter
+        self.inbox, self.batches, self.metrics = inbox, Batches(inbox, batch), Metrics(group)
+        self._holds, self._on_dead_letter = on_failure == "hold", on_dead_letter
 
     def run(self, record: Delivery, raise_if_canceled: Callable[[], None]) -> BaseException | None:
         began = time.monotonic()
@@ -89,10 +84,12 @@ class Steps:
         if isinstance(error, DisconnectedError) and error.__cause__:
             error = error.__cause__
         try:
-            with self.inbox.context():
-                result = self._on_dead_letter(self._handlers._event_of(record, self.inbox.reader), error)
+            with self.inbox.host.context():
+                result = self._on_dead_letter(self.inbox.handlers._event_of(record, self.inbox.reader), error)
             if inspect.isawaitable(result):
-                await_only(result)
+                if not (bridge := self.inbox.host.bridge):  # A decorator has hidden that.
+                    raise ConsumerError(ASYNC_HOOK)
+                bridge.wait(result)
         except (Exception, SystemExit) as failure:
             log.error("on_dead_letter failed for %s: %s", record, summary(failure), extra=fields)
 

@@ -11,13 +11,12 @@ from concurrent.futures import Future
 from contextlib import nullcontext
 from contextvars import Context, copy_context
 from functools import partial
-from typing import Any, TypeVar
-
-from sqlalchemy.util import greenlet_spawn
+from typing import Any, TypeVar, cast
 
 from .._backlog.backlog import Backlog
 from .._backlog.partition import Partition
 from .._backlog.policy import Policy
+from .host import Bridge
 from .pool_share import share_of
 from .steps import Steps
 
@@ -27,12 +26,13 @@ _Result = TypeVar("_Result")
 
 
 class Workers(ABC):
-    """With takes_turns, the database serves one at a time, so other work queues with the attempts or would starve."""
-
     def __init__(self, steps: Steps, policy: Policy, count: int, submit: Callable[[Partition], None]) -> None:
         self.steps, self.skips = steps, policy.on_failure == "skip"
         self.backlog = Backlog(policy, count, submit, batch=steps.batches.size)
-        self._share = share_of(steps.inbox.engine.pool)
+        host = steps.inbox.host
+        self._share = share_of(host.pool, host.max_connections)
+        # Where the database serves one at a time, other work queues with the attempts, or it would starve.
+        self._takes_turns = host.database == "sqlite" or host.max_connections == 1
 
     @abstractmethod
     def start(self, function: Callable[[], _Result]) -> Future[_Result]:
@@ -47,10 +47,10 @@ class Workers(ABC):
 
 
 class Threads(Workers):
-    def __init__(self, steps: Steps, policy: Policy, count: int, name: str, *, takes_turns: bool) -> None:
+    def __init__(self, steps: Steps, policy: Policy, count: int, name: str) -> None:
         self._queue: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         super().__init__(steps, policy, count, lambda partition: self._queue.put(partial(self._take_turn, partition)))
-        self._name, self._takes_turns = name, takes_turns
+        self._name = name
         # As daemons, they cannot keep the process alive with a handler that never returns.
         self._threads = [threading.Thread(target=self._work, name=f"{name}-{n}", daemon=True) for n in range(count)]
         for thread in self._threads:
@@ -101,10 +101,10 @@ class Threads(Workers):
 
 
 class Tasks(Workers):
-    def __init__(self, steps: Steps, policy: Policy, count: int, *, takes_turns: bool) -> None:
+    def __init__(self, steps: Steps, policy: Policy, count: int) -> None:
         super().__init__(steps, policy, count, self._submit)
         self._loop, self._context = asyncio.get_running_loop(), copy_context()
-        self._slots, self._takes_turns = asyncio.Semaphore(count), takes_turns
+        self._slots, self._bridge = asyncio.Semaphore(count), cast(Bridge, steps.inbox.host.bridge)
         self._tasks: set[asyncio.Task[Any]] = set()
         self._others: set[asyncio.Task[Any]] = set()
         self._canceled = self._closed = False
@@ -117,7 +117,7 @@ class Tasks(Workers):
                 self._others.add(task)
                 task.add_done_callback(self._others.discard)
             async with self._slots if self._takes_turns else nullcontext():
-                return await greenlet_spawn(function)
+                return cast(_Result, await self._bridge.spawn(function))
 
         return asyncio.run_coroutine_threadsafe(run(), self._loop)
 
@@ -137,8 +137,7 @@ class Tasks(Workers):
                 if turn:
                     await asyncio.wrap_future(turn)
                 self._raise_if_canceled()
-                # This is how SQLAlchemy runs its own synchronous code on an async driver, without blocking the loop.
-                await greenlet_spawn(self._attempt, partition, self._raise_if_canceled)
+                await self._bridge.spawn(partial(self._attempt, partition, self._raise_if_canceled))
             finally:
                 self._share.leave(turn)
 

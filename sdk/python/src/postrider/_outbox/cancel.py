@@ -1,68 +1,44 @@
 """Deletes a scheduled event, if it is certain that no relay will publish it. These are the rules of the Go writer."""
 
-from __future__ import annotations
-
 import re
 import uuid
 import zlib
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta, tzinfo
-from typing import TYPE_CHECKING, Any
 
-from sqlalchemy import Connection, Engine, TableClause, exc, text
-from sqlalchemy.orm import Session, scoped_session
-
-from .._base.database import require_transaction
+from .._base.database import TableName, for_text, quoted
 from .._base.errors import error_code
-from .._sqlalchemy.arguments import async_session, is_after_flush, sync_session
-from .._sqlalchemy.names import for_text, quoted
-from .._sqlalchemy.routing import locate
+from .._base.port import Connection
 from .fields import check_names
 from .table import OutboxTable, describe
-
-if TYPE_CHECKING:
-    from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, async_scoped_session
 
 _UNTRIED = "status = 'NEW' AND retry_count = 0 AND last_error IS NULL"
 _DISCARD = "in log-only mode, cancel the event with: postrider events discard EVENT_ID"
 # A state table in another schema counts too, unless it stands beside another outbox of this name.
-_HAS_STATE = text("""SELECT 1 FROM pg_class s JOIN pg_class t ON t.oid = to_regclass(:outbox) WHERE s.relname = :state
+_HAS_STATE = """SELECT 1 FROM pg_class s JOIN pg_class t ON t.oid = to_regclass(:outbox) WHERE s.relname = :state
     AND NOT EXISTS (SELECT 1 FROM pg_class o
-        WHERE o.relname = t.relname AND o.relnamespace = s.relnamespace AND o.oid <> t.oid)""")
+        WHERE o.relname = t.relname AND o.relnamespace = s.relnamespace AND o.oid <> t.oid)"""
 
 
-def cancel_event(
-    session: Session | scoped_session[Any],
-    event_id: str | uuid.UUID | None,
-    *,
-    table: str | None = None,
-    time_zone: tzinfo | None = None,
-    untried: str | None = None,
-    bind: Engine | None = None,
+def cancel(
+    connection: Connection,
+    outbox: TableName,
+    event_id: object,
+    flush: Callable[[], None],
+    time_zone: tzinfo | None,
+    untried: str | None,
 ) -> bool:
-    """Deletes a scheduled event. If this returns True and the transaction commits, the event is never published.
-
-    It returns False if the transaction sees no such event, if the event is due within a second, or if a relay has
-    tried to send it. It raises a RuntimeError in log-only mode, or if it cannot rule that out. The transaction stays
-    usable in each case. It flushes the session first, and needs the privileges SELECT and DELETE.
-
-    Args:
-        untried: For a mapped table, an SQL condition for rows that no relay has tried to send. Never build it from
-            input. The other arguments are those of write_event.
-    """
-    session = sync_session(session, "cancel_event")
+    """flush sends the changes that the ORM still holds."""
     if not isinstance(event_id, str | uuid.UUID | None):
         raise TypeError(f"event_id is a {type(event_id).__name__}; pass the id that write_event has returned")
-    in_flush = is_after_flush(session, "cancel_event")
-    connection, outbox = locate(session, table, bind)
-    require_transaction(connection)
-    if not in_flush:
-        session.flush()
+    connection.require_transaction()
+    flush()
     target = describe(connection, outbox)
     if "next_retry_at" not in target.types:
-        raise RuntimeError(f"{outbox.fullname} is missing or hidden, or has no next_retry_at; create or grant it")
+        raise RuntimeError(f"{outbox} is missing or hidden, or has no next_retry_at; create or grant it")
     if not target.is_own and not untried:
         raise RuntimeError(
-            f"in {outbox.fullname}, a scheduled row cannot be told from a failed one; "
+            f"in {outbox}, a scheduled row cannot be told from a failed one; "
             "pass untried, an SQL condition for rows that no relay has tried to send"
         )
     if not event_id or not _can_be_id(str(event_id), target):
@@ -76,7 +52,7 @@ def cancel_event(
         with connection.begin_nested() as savepoint:  # It undoes a deletion that came too late, or an error.
             _rule_out_log_only(connection, outbox, target)
             # WHERE is evaluated before any wait for the row's lock, and RETURNING after it.
-            if not (canceled := bool(connection.scalar(text(f"DELETE {cancelable} RETURNING {in_time}"), row))):
+            if not (canceled := bool(connection.execute(f"DELETE {cancelable} RETURNING {in_time}", row).scalar())):
                 savepoint.rollback()
             return canceled
     if target.database != "sqlite":
@@ -84,26 +60,10 @@ def cancel_event(
         # Locking a missing id would block other writers, and locking a row in flight would block its relay. The lock
         # also precedes the DELETE, because a statement's clock stands still while it waits.
         if not all(
-            connection.scalar(text(f"SELECT 1 {cancelable} LIMIT 1{lock}"), row) for lock in ("", " FOR UPDATE")
+            connection.execute(f"SELECT 1 {cancelable} LIMIT 1{lock}", row).rows for lock in ("", " FOR UPDATE")
         ):
             return False
-    return connection.execute(text(f"DELETE {cancelable}"), row).rowcount > 0
-
-
-async def cancel_event_async(
-    session: AsyncSession | async_scoped_session[Any],
-    event_id: str | uuid.UUID | None,
-    *,
-    table: str | None = None,
-    time_zone: tzinfo | None = None,
-    untried: str | None = None,
-    bind: AsyncEngine | None = None,
-) -> bool:
-    """This is cancel_event for an AsyncSession."""
-    engine = bind.sync_engine if bind else None
-    return await async_session(session, "cancel_event").run_sync(
-        cancel_event, event_id, table=table, time_zone=time_zone, untried=untried, bind=engine
-    )
+    return connection.execute(f"DELETE {cancelable}", row).count > 0
 
 
 def _can_be_id(event_id: str, table: OutboxTable) -> bool:
@@ -128,18 +88,18 @@ def _not_due(table: OutboxTable, zone: tzinfo | None) -> str:
     return f"next_retry_at > {now} + INTERVAL '{int(offset.total_seconds()) + 1}' SECOND"
 
 
-def _rule_out_log_only(connection: Connection, outbox: TableClause, table: OutboxTable) -> None:
+def _rule_out_log_only(connection: Connection, outbox: TableName, table: OutboxTable) -> None:
     """In log-only mode, relays publish from the change log, where deleting a row recalls nothing."""
     name = outbox.name.encode()
     stem = outbox.name if len(name) <= 48 else f"{name[:39].decode(errors='ignore')}_{zlib.crc32(name):08x}"
     state = f"{stem}_parked_state"
     names = {"outbox": quoted(table.database, outbox.schema, outbox.name), "state": state}
-    if table.database == "postgres" and not connection.scalar(_HAS_STATE, names):
+    if table.database == "postgres" and not connection.execute(_HAS_STATE, names).rows:
         return
     # MySQL's catalog hides the tables that a user has no privilege on, so only this query shows that there is none.
     try:
-        log_only = connection.scalar(text(f"SELECT 1 FROM {_name(table, outbox.schema, state)} WHERE seq > 0 LIMIT 1"))
-    except exc.DBAPIError as error:
+        log_only = connection.execute(f"SELECT 1 FROM {_name(table, outbox.schema, state)} WHERE seq > 0 LIMIT 1").rows
+    except Exception as error:
         if error_code(error) == "MySQL 1146":
             return
         if not error_code(error).startswith(("MySQL 1142", "MySQL 1143", "SQLSTATE 42")):

@@ -3,19 +3,28 @@
 import hashlib
 import re
 import uuid
+from typing import Protocol
 
-from sqlalchemy import Connection
-
-from .._backlog.delivery import Delivery
+from .._base.port import Connection
 
 _KEY = "postrider_cause"
 _UUID7 = re.compile(r"(?i)([0-9a-f]{8})-([0-9a-f]{4})-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
 
 
+class Handled(Protocol):
+    """This is the part of a delivery from which the ids are derived."""
+
+    group: str
+    id: str
+
+    @property
+    def has_producers_id(self) -> bool: ...
+
+
 class Cause:
     """One attempt at an event."""
 
-    def __init__(self, record: Delivery) -> None:
+    def __init__(self, record: Handled) -> None:
         self.record = record
         self._counts: dict[tuple[str, str, str], int] = {}
 
@@ -36,7 +45,7 @@ def cause_of(connection: Connection) -> Cause | None:
     return cause if cause and cause.record.has_producers_id else None
 
 
-def set_cause(connection: Connection, record: Delivery) -> None:
+def set_cause(connection: Connection, record: Handled) -> None:
     connection.info[_KEY] = Cause(record)
 
 

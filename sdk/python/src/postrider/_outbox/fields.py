@@ -7,8 +7,8 @@ from decimal import Decimal
 from enum import Enum
 from uuid import UUID
 
-from sqlalchemy import ColumnElement
-
+from .._base.orm import ORMS
+from .._base.port import Expression
 from .table import OutboxTable
 
 _MAX_HEADER_BYTES = 65_535
@@ -17,6 +17,10 @@ _RESERVED_HEADERS = ("event_id", "event_type", "aggregate_type", "aggregate_id")
 _UNPRINTABLE = re.compile("[\0-\x1f\x7f-\x9f\ud800-\udfff]")
 _UNSTORABLE = re.compile("[\0\ud800-\udfff]")
 TOPIC_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}")
+
+
+def expression_types() -> tuple[type, ...]:
+    return Expression, *(orm.expression for orm in ORMS)
 
 
 def check_id(name: str, value: object) -> None:
@@ -39,7 +43,7 @@ def check_names(row: Mapping[str, object], table: OutboxTable) -> None:
         if table.is_own and type(value) is str and 0 < len(value) <= 64 and column != "topic" and value.isprintable():
             continue  # Most values need no more.
         if not isinstance(value, str):
-            if table.is_own and not isinstance(value, ColumnElement):
+            if table.is_own and not isinstance(value, expression_types()):
                 raise TypeError(f"{column} is a {type(value).__name__}; pass a string")
             continue
         if column == "message_key":

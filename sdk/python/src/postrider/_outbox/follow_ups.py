@@ -6,33 +6,18 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from decimal import Decimal
 from itertools import groupby
-from typing import Any
 
-from sqlalchemy import Connection, Insert, TableClause, exc, text
-from sqlalchemy.ext.compiler import compiles
-from sqlalchemy.sql.compiler import SQLCompiler
-
+from .._base.database import TableName, for_text, quoted
 from .._base.errors import error_code
-from .._sqlalchemy.names import for_text, quoted
+from .._base.port import Connection
 from .rows import Row, insert
 from .table import OutboxTable
 
 _UNIQUE = ("SQLSTATE 23505", "MySQL 1062", "SQLITE_CONSTRAINT_UNIQUE", "SQLITE_CONSTRAINT_PRIMARYKEY")
 
 
-class _UnlessTaken(Insert):
-    """SQLAlchemy 2.0 would compile its own form of this again for each event."""
-
-    inherit_cache = True
-
-
-@compiles(_UnlessTaken)
-def _compile(statement: _UnlessTaken, compiler: SQLCompiler, **options: Any) -> str:  # noqa: ANN401
-    return f"{compiler.visit_insert(statement, **options)} ON CONFLICT DO NOTHING"  # type: ignore[no-untyped-call]
-
-
 class FollowUps:
-    def __init__(self, connection: Connection, outbox: TableClause, table: OutboxTable) -> None:
+    def __init__(self, connection: Connection, outbox: TableName, table: OutboxTable) -> None:
         self._connection, self._outbox, self._table = connection, outbox, table
 
     def insert(self, rows: Sequence[Row], derived: Sequence[bool]) -> None:
@@ -48,7 +33,7 @@ class FollowUps:
     def _insert_one(self, row: Row) -> None:
         violation = None
         if self._table.database == "postgres" and self._table.is_own:  # This needs neither a savepoint nor SELECT.
-            if insert(self._connection, self._outbox, self._table, [row], _UnlessTaken):
+            if insert(self._connection, self._outbox, self._table, [row], unless_taken=True):
                 return
         elif not (violation := self._violation([row])):
             return
@@ -61,12 +46,12 @@ class FollowUps:
         # Where ON CONFLICT has hidden the violation of another constraint, this raises it.
         insert(self._connection, self._outbox, self._table, [row])
 
-    def _violation(self, rows: list[Row]) -> exc.DBAPIError | None:
+    def _violation(self, rows: list[Row]) -> Exception | None:
         """Without a savepoint, the first of these rows can remain. They then count as written before."""
         try:
             with self._connection.begin_nested() if self._table.database == "postgres" else nullcontext():
                 insert(self._connection, self._outbox, self._table, rows)
-        except exc.DBAPIError as error:
+        except Exception as error:
             if error_code(error) not in _UNIQUE:
                 raise
             return error
@@ -77,7 +62,7 @@ class FollowUps:
         is_parsed = self._table.database == "postgres" and self._table.types.get("payload") != "bytea"
         name = for_text(quoted(self._table.database, self._outbox.schema, self._outbox.name))
         query = f"SELECT {'CAST(payload AS text)' if is_parsed else 'payload'} FROM {name} WHERE event_id = :id"
-        return self._connection.scalars(text(query), {"id": row["event_id"]}).all()
+        return self._connection.execute(query, {"id": row["event_id"]}).scalars()
 
 
 def is_same_payload(written: object, stored: object) -> bool:

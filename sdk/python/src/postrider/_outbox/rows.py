@@ -1,23 +1,20 @@
 """Turns events into rows of an outbox, and inserts those. All values are checked before the first INSERT."""
 
 import uuid
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime, tzinfo
 from itertools import groupby
-from typing import cast
 
-from sqlalchemy import ColumnElement, Connection, Insert, TableClause, bindparam, column, func
-
-from .._base.database import stored_time
-from .fields import check_id, check_names, headers_value
+from .._base.database import TableName, stored_time
+from .._base.port import Connection
+from .fields import check_id, check_names, expression_types, headers_value
 from .payload import payload_value
 from .schedule import due_value
 from .table import OutboxTable, require_columns
 
 Row = dict[str, object]
 
-_PACKET_LENGTH = 1_000_000
 _ARGUMENTS = frozenset(("event_id", "event_type", "payload", "aggregate_type", "aggregate_id", "headers"))
 _NULL_BY_DEFAULT = frozenset(("headers", "topic", "message_key", "next_retry_at"))
 
@@ -75,48 +72,25 @@ def row_of(event: NewEvent, table: OutboxTable, zone: tzinfo | None, trace: Mapp
 
 
 def insert(
-    connection: Connection, outbox: TableClause, table: OutboxTable, rows: list[Row], form: type[Insert] = Insert
+    connection: Connection, outbox: TableName, table: OutboxTable, rows: list[Row], *, unless_taken: bool = False
 ) -> bool:
     """Reports whether it has inserted any. Neighbours with the same columns share a statement."""
     names = {name for row in rows for name in row}
     require_columns(connection, outbox, names)
-    for name in names:
-        if name not in outbox.c:
-            outbox.append_column(column(name))
     if table.is_own and (optional := dict.fromkeys(names & _NULL_BY_DEFAULT)):
         rows = [optional | row for row in rows]
-    # aiomysql cannot send bytes beside PyMySQL 1.2, which it is installed with.
-    as_hex = connection.dialect.driver == "aiomysql"
-    computes = any(issubclass(kind, ColumnElement) for kind in {type(value) for row in rows for value in row.values()})
+    sql = expression_types()
+    computes = any(issubclass(kind, sql) for kind in {type(value) for row in rows for value in row.values()})
+
+    def computed_in(row: Row) -> Row:
+        return {name: value for name, value in row.items() if isinstance(value, sql)} if computes else {}
+
     has_inserted = False
     for _, neighbours in groupby(
-        rows, lambda row: id(row) if computes and _computed(row) else (row.keys(), type(row["payload"]))
+        rows, lambda row: id(row) if computes and computed_in(row) else (row.keys(), type(row["payload"]))
     ):
         part = list(neighbours)
-        if computed := _computed(part[0]):
+        if computed := computed_in(part[0]):
             part = [{name: value for name, value in part[0].items() if name not in computed}]
-        if as_hex and isinstance(part[0]["payload"], bytes):
-            computed["payload"] = func.unhex(bindparam("payload"))
-            part = [row | {"payload": cast(bytes, row["payload"]).hex()} for row in part]
-        statement = form(outbox).values(computed)
-        for packet in _packets(part) if connection.dialect.driver == "mariadbconnector" else [part]:
-            result = connection.execute(statement, packet, execution_options={"preserve_rowcount": True})
-            has_inserted |= result.rowcount != 0
+        has_inserted |= connection.insert(outbox, part, computed, unless_taken=unless_taken)
     return has_inserted
-
-
-def _packets(rows: list[Row]) -> Iterator[list[Row]]:
-    """MariaDB's own driver sends all rows in one packet, whatever max_allowed_packet is. The others split them."""
-    packet, size = list[Row](), 0
-    for row in rows:
-        length = sum(len(value) if isinstance(value, str | bytes) else 16 for value in row.values())
-        if packet and size + length > _PACKET_LENGTH:
-            yield packet
-            packet, size = [], 0
-        packet.append(row)
-        size += length
-    yield packet
-
-
-def _computed(row: Row) -> Row:
-    return {name: value for name, value in row.items() if isinstance(value, ColumnElement)}

@@ -2,9 +2,8 @@
 
 from datetime import UTC, datetime, timedelta, tzinfo
 
-from sqlalchemy import CHAR, DateTime, cast, func, literal, literal_column
-
 from .._base.database import stored_time
+from .._base.port import Expression
 from .table import OutboxTable
 
 # This leaves room for any zone, and for the time that marks a dead row.
@@ -34,12 +33,11 @@ def due_value(at: datetime, zone: tzinfo | None, table: OutboxTable) -> object:
     if zone:
         return _unambiguous(at, zone)
     if table.database == "postgres":  # The server converts it to the session's zone, as it does for now().
-        return cast(at, DateTime(timezone=True))
+        return Expression("CAST(:value AS TIMESTAMP WITH TIME ZONE)", at)
     if at > _LAST_IN_SESSION_ZONE:
         raise ValueError(f"not_before is after {_LAST_IN_SESSION_ZONE.date()}; use an earlier time, or pass time_zone")
-    return cast(
-        func.convert_tz(literal(at.replace(tzinfo=None)), "+00:00", literal_column("@@session.time_zone")), CHAR
-    )
+    in_session_zone = "CAST(convert_tz(:value, '+00:00', @@session.time_zone) AS CHAR)"
+    return Expression(in_session_zone, at.replace(tzinfo=None))
 
 
 def _unambiguous(at: datetime, zone: tzinfo) -> datetime:

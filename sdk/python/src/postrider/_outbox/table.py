@@ -4,11 +4,8 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-import sqlalchemy
-from sqlalchemy import Connection, text
-
-from .._base.database import Database, database_of
-from .._sqlalchemy.names import outbox_names, outbox_on, quoted
+from .._base.database import Database, TableName, quoted
+from .._base.port import Connection
 
 _OWN_COLUMNS = frozenset(
     {"id", "event_id", "aggregate_type", "aggregate_id", "event_type", "topic", "message_key", "payload", "headers"}
@@ -26,12 +23,12 @@ _OWN_LENGTHS = {
 }
 
 # Each query returns a column's name, its type, its collation, and whether the user may insert into it.
-_POSTGRES = text("""SELECT attname, format_type(atttypid, atttypmod), '',
+_POSTGRES = """SELECT attname, format_type(atttypid, atttypmod), '',
         has_column_privilege(attrelid, attnum, 'INSERT')
-    FROM pg_attribute WHERE attrelid = to_regclass(:table) AND attnum > 0 AND NOT attisdropped""")
-_MYSQL = text("""SELECT column_name, CAST(column_type AS CHAR), collation_name, INSTR(privileges, 'insert')
-    FROM information_schema.columns WHERE table_schema = COALESCE(:schema, DATABASE()) AND table_name = :name""")
-_SQLITE = text("SELECT name, type, '', 1 FROM pragma_table_info(:name, :schema)")
+    FROM pg_attribute WHERE attrelid = to_regclass(:table) AND attnum > 0 AND NOT attisdropped"""
+_MYSQL = """SELECT column_name, CAST(column_type AS CHAR), collation_name, INSTR(privileges, 'insert')
+    FROM information_schema.columns WHERE table_schema = COALESCE(:schema, DATABASE()) AND table_name = :name"""
+_SQLITE = "SELECT name, type, '', 1 FROM pragma_table_info(:name, :schema)"
 
 
 @dataclass(frozen=True)
@@ -55,14 +52,14 @@ class OutboxTable:
         return int(declared[1]) if declared and self.database != "sqlite" else None
 
 
-def describe(connection: Connection, table: sqlalchemy.TableClause) -> OutboxTable:
+def describe(connection: Connection, table: TableName) -> OutboxTable:
     """Asks once for each table and connection."""
     known: dict[str, OutboxTable] = connection.info.setdefault("postrider_tables", {})
-    database = database_of(connection.dialect)
+    database = connection.database
     if (full_name := quoted(database, table.schema, table.name)) in known:
         return known[full_name]
     query = {"postgres": _POSTGRES, "sqlite": _SQLITE}.get(database, _MYSQL)
-    found = connection.execute(query, {"table": full_name, "schema": table.schema, "name": table.name})
+    found = connection.execute(query, {"table": full_name, "schema": table.schema, "name": table.name}).rows
     rows = {name.lower(): (kind.lower(), collation, writable) for name, kind, collation, writable in found}
     if query is _MYSQL:
         # MySQL hides the columns for which the user has no privilege, so the others must tell.
@@ -77,21 +74,21 @@ def describe(connection: Connection, table: sqlalchemy.TableClause) -> OutboxTab
     return described
 
 
-def require_columns(connection: Connection, table: sqlalchemy.TableClause, names: Iterable[str]) -> None:
+def require_columns(connection: Connection, table: TableName, names: Iterable[str]) -> None:
     """On PostgreSQL, an INSERT with an unknown column would abort the caller's transaction."""
     if describe(connection, table).unknown(names) is None:
         return
     connection.info["postrider_tables"].clear()  # A migration may have added it.
     if (unknown := describe(connection, table).unknown(names)) is not None:
         raise TypeError(
-            f"{unknown} is not a column of {table.fullname} that this user may write; check its spelling. "
+            f"{unknown} is not a column of {table} that this user may write; check its spelling. "
             "write_event also takes event_id, topic, message_key, headers and not_before"
         )
 
 
 def describe_ahead(connection: Connection) -> None:
     """Asks before a handler's transaction, whose snapshot MySQL's catalog would start when the handler writes."""
-    if database_of(connection.dialect) == "mysql" and "postrider_tables" not in connection.info:
+    if connection.database == "mysql" and "postrider_tables" not in connection.info:
         with connection.begin():
-            for name in outbox_names():
-                describe(connection, outbox_on(connection, name))
+            for outbox in connection.outboxes():
+                describe(connection, outbox)

@@ -12,8 +12,9 @@ from functools import lru_cache
 from typing import Any, NamedTuple, get_type_hints
 from uuid import UUID
 
-import sqlalchemy
 from pydantic import BaseModel, PlainSerializer, PydanticUserError, RootModel, TypeAdapter, WrapSerializer
+
+from .._base.orm import ORMS
 
 _SAFE = frozenset((str, int, bool, type(None), Decimal, UUID, datetime, date))
 _SERIALIZES = re.compile(r"(Plain|Wrap)Serializer\(|Encoded(Bytes|Str)\(")
@@ -127,12 +128,12 @@ def _in_object(value: object, dump: dict[Any, Any], config: Mapping[str, Any] | 
 def _missing(value: object, dump: dict[Any, Any], cls: _Class) -> Iterator[Finding]:
     name, held = type(value).__name__, getattr(value, "__dict__", {})
     if isinstance(value, BaseModel):
-        state: Any = sqlalchemy.inspect(value, raiseerr=False)
+        expired = [names for orm in ORMS if (names := orm.expired(value)) is not None]
         for field in sorted(cls.written - held.keys()):
-            if state and state.persistent and field in state.expired_attributes:
+            if expired and field in expired[0]:
                 yield Finding(f".{field}", Unloaded(value, field), None)
             else:
-                remedy = "refresh the row in a session" if state else "set it"
+                remedy = "refresh the row in a session" if expired else "set it"
                 yield Finding(f".{field}", Lost(f"is not loaded or not set, and would be left out; {remedy}"), None)
         if not dump and value.model_dump(warnings=False):
             yield Finding("", _empty(name), None)

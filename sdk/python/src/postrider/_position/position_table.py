@@ -2,11 +2,9 @@
 
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from typing import Any
 
-from sqlalchemy import Connection
-
-from .._base.database import database_of
+from .._base.database import MYSQL
+from .._base.port import Connection
 from .._base.sql import as_text, on_primary, run
 from .position import Row
 from .server import Server, server_and_table
@@ -24,8 +22,8 @@ _READ = (
 
 class PositionTable:
     def __init__(self, connection: Connection, group: str) -> None:
-        self._connection, self._group, self._database = connection, group, database_of(connection.dialect)
-        self._mysql = self._database in ("mysql", "mariadb")
+        self._connection, self._group, self._database = connection, group, connection.database
+        self._mysql = self._database in MYSQL
 
     @contextmanager
     def round(self) -> Iterator[None]:
@@ -48,11 +46,11 @@ class PositionTable:
         return on_primary(self._connection) if self._mysql else nullcontext()
 
     def _rows(self) -> dict[Row, int]:
-        found = run(self._connection, _READ, {"group": self._group})
+        found = run(self._connection, _READ, {"group": self._group}).rows
         return {(as_text(stream), as_text(key)): version for stream, key, version in found}
 
     def _write(self, statement: str, arguments: Mapping[str, object]) -> None:
-        with _autocommit(self._connection) if self._mysql else nullcontext():
+        with self._connection.autocommit() if self._mysql else nullcontext():
             run(self._connection, statement, arguments)
 
     def insert(self, rises: Rises) -> None:
@@ -81,29 +79,3 @@ class PositionTable:
             for n, row in enumerate(chunk):
                 arguments |= zip((f"stream{n}", f"key{n}", f"from{n}", f"to{n}"), (*row, *rises[row]), strict=True)
             yield range(len(chunk)), arguments
-
-
-@contextmanager
-def _autocommit(connection: Connection) -> Iterator[None]:
-    """SQLAlchemy's option would reset the session's isolation level too."""
-    _set_autocommit(connection, True)
-    try:
-        with connection.begin():
-            yield
-    finally:
-        if not connection.invalidated:
-            _set_autocommit(connection, False)
-
-
-def _set_autocommit(connection: Connection, on: bool) -> None:
-    driver: Any = connection.connection.dbapi_connection
-    try:
-        if callable(driver.autocommit):
-            driver.autocommit(on)
-        else:
-            driver.autocommit = on
-    except BaseException as error:
-        connection.invalidate()
-        if isinstance(error, Exception):
-            raise ConnectionError(str(error)) from error
-        raise

@@ -2,10 +2,13 @@
 
 import logging
 from collections.abc import Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from typing import Protocol
 
+from .._base.errors import independent_of_event
+from .._base.port import Connection
 from .._base.tracing import untraced
-from .._inbox.connections import Connections, independent_of_event
 from .._schema.grants import check_tables
 from .position import (
     NONE,
@@ -33,6 +36,16 @@ class Round:
     outages: int  # So many came before it, or were found by it.
     server: Server
     table: object
+
+
+class Connections(Protocol):
+    """The inbox's connections, which let no handler run until a round has settled their outages."""
+
+    outages: int
+    settled_outages: int
+    server: Server | None
+
+    def connect(self) -> AbstractContextManager[Connection]: ...
 
 
 class Positions:

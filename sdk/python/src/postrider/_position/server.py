@@ -3,9 +3,9 @@
 import time
 from dataclasses import dataclass
 
-from sqlalchemy import Connection
-
+from .._base.database import for_text
 from .._base.errors import OutageError
+from .._base.port import Connection
 from .._base.sql import as_text, quoted_schema, run
 
 # Each event asks for this. EXTRACT would compute it as a numeric, which is slower.
@@ -20,6 +20,7 @@ _VARIABLES = (
     "('wsrep_on', 'group_replication_group_name', 'server_uuid', 'server_id', 'hostname', 'port')"
 )
 _STATUS = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', 'wsrep_cluster_state_uuid')"
+_CREATE_TIME = 11  # This is its column in SHOW TABLE STATUS.
 _TOLERANCE = 2
 
 
@@ -38,26 +39,24 @@ class Server:
 
 def server_and_table(connection: Connection) -> tuple[Server, object]:
     """Returns the server, and a value that changes when inbox_watermarks is created again."""
-    if connection.dialect.name == "sqlite":
+    if connection.database == "sqlite":
         return Server(""), None
     schema = quoted_schema(connection)
-    if connection.dialect.name == "postgresql":
+    if connection.database == "postgres":
         if found := run(connection, _POSTGRES, {"table": f"{schema}.inbox_watermarks"}).first():
             return Server(str(found[0]), database=found[1]), found[2]
         raise OutageError("inbox_watermarks has no primary key, as while a dump is being loaded")
-    # Without parameters, no driver takes a percent sign in the name for one.
-    show = f"SHOW TABLE STATUS FROM {schema} LIKE 'inbox_watermarks'"
-    status = connection.exec_driver_sql(show, execution_options={"no_parameters": True}).mappings().one()
+    [status] = connection.execute(f"SHOW TABLE STATUS FROM {for_text(schema)} LIKE 'inbox_watermarks'").rows
     # The time is shown in the session's zone, which can differ among the pool's connections.
-    created = run(connection, "SELECT UNIX_TIMESTAMP(:time)", {"time": status["Create_time"]}).scalar()
+    created = run(connection, "SELECT UNIX_TIMESTAMP(:time)", {"time": status[_CREATE_TIME]}).scalar()
     return mysql_server(connection), created
 
 
 def mysql_server(connection: Connection) -> Server:
-    facts = {name: as_text(value) for name, value in run(connection, _VARIABLES)}
+    facts = {name: as_text(value) for name, value in run(connection, _VARIABLES).rows}
     began = time.monotonic()
-    facts |= {name: as_text(value) for name, value in run(connection, _STATUS)}
-    now = run(connection, "SELECT UNIX_TIMESTAMP()").scalar_one()
+    facts |= {name: as_text(value) for name, value in run(connection, _STATUS).rows}
+    now = run(connection, "SELECT UNIX_TIMESTAMP()").scalar()
     return server_from(facts, int(now), time.monotonic() - began)
 
 

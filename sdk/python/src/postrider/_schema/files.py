@@ -2,18 +2,16 @@
 
 import hashlib
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from importlib.resources import files
 from typing import Literal, get_args
 
-from sqlalchemy import DDL, Connection, TableClause, inspect
-
-from .._base.database import Database
-from .._sqlalchemy.names import DEFAULT_OUTBOX, quoted
+from .._base.database import Database, TableName, quoted
 
 Part = Literal["outbox", "inbox"]
 Payload = Literal["json", "bytes"]
 
+DEFAULT_OUTBOX = "outbox_events"
 VERSION = 2
 VERSION_TABLE = "postrider_schema"
 # The first table of each part is the one that holds its events.
@@ -35,9 +33,16 @@ def check_payload(payload: Payload) -> None:
         raise ValueError(f'payload is {payload!r}; use "json" or "bytes"')
 
 
+def check_outbox(outbox: str) -> None:
+    schema, _, table = outbox.rpartition(".")
+    reserved = {VERSION_TABLE, *TABLES["outbox"], *TABLES["inbox"]} - {DEFAULT_OUTBOX}
+    if not table or table.lower() in reserved or "." in schema or len(table.encode()) > 63:
+        raise ValueError(f"outbox is {outbox!r}; use table or schema.table, with up to 63 bytes for a name of its own")
+
+
 def statements(
-    database: Database, part: Part, outbox: TableClause, payload: Payload, version: int = VERSION
-) -> Iterator[DDL]:
+    database: Database, part: Part, outbox: TableName, payload: Payload, version: int = VERSION
+) -> Iterator[str]:
     """Returns one statement at a time, because some drivers take no more. Running them twice changes nothing."""
     texts = [sql for number, sql in files_of(database, part).items() if number <= version]
     if part == "outbox":
@@ -49,14 +54,10 @@ def statements(
             code = re.sub(r"^(    payload +)BYTEA,", r"\1JSON,", code, flags=re.MULTILINE)
         # Only a semicolon at the end of a line ends a statement, because comments contain others.
         for statement in re.split(r";$", code, flags=re.MULTILINE)[:-1]:
-            yield ddl(relocated(statement.strip(), database, outbox) if part == "outbox" else statement.strip())
+            yield relocated(statement.strip(), database, outbox) if part == "outbox" else statement.strip()
 
 
-def ddl(statement: str) -> DDL:
-    return DDL(statement.replace("%", "%%"))  # type: ignore[no-untyped-call]
-
-
-def relocated(sql: str, database: Database, outbox: TableClause) -> str:
+def relocated(sql: str, database: Database, outbox: TableName) -> str:
     """Renames the outbox, and moves its bookkeeping tables to its schema, as `postrider schema apply` does."""
     # An index's name must be unique in its schema, and fit 63 bytes.
     prefix = re.sub(r"^[0-9]|[^a-z0-9_]", "_", outbox.name.lower())
@@ -75,12 +76,7 @@ def relocated(sql: str, database: Database, outbox: TableClause) -> str:
     return re.sub(rf"--.*|\b(?:outbox_\w+|{VERSION_TABLE})\b", rename, sql)
 
 
-def refuse_another_outbox(connection: Connection, outbox: TableClause) -> None:
-    """The files would take any table of this name for theirs, and record it as up to date."""
-    inspector, place = inspect(connection), (outbox.name, outbox.schema)
-    if inspector.has_table(*place) and all(
-        column["name"] != "kafka_offset" for column in inspector.get_columns(*place)
-    ):
-        raise RuntimeError(
-            f"the table {outbox.fullname} is not Postrider's; to keep it, define its model before add_tables"
-        )
+def refuse_another_outbox(outbox: TableName, columns: Collection[str]) -> None:
+    """The files would take any existing table of this name for theirs, and record it as up to date."""
+    if "kafka_offset" not in columns:
+        raise RuntimeError(f"the table {outbox} is not Postrider's; to keep it, define its model before add_tables")

@@ -1,16 +1,15 @@
 """Checks that the consumer can use its tables, with statements that change nothing."""
 
-from sqlalchemy import Connection, exc, text
-
-from .._base.database import database_of
+from .._base.database import MYSQL
 from .._base.errors import ConsumerError, stated
+from .._base.port import Connection
 from .._base.sql import EMPTY_WRITE, run
 
 _NO_TABLE = ("SQLSTATE 42P01", "MySQL 1146", "SQLITE_ERROR")
 
 
 def check_tables(connection: Connection, *, positions: bool) -> None:
-    mysql = database_of(connection.dialect) in ("mysql", "mariadb")
+    mysql = connection.database in MYSQL
     insert = "INSERT INTO {0} SELECT * FROM {0} p WHERE 1 = 0"
     parked = insert + (" ON DUPLICATE KEY UPDATE inbox_parked.topic = ''" if mysql else "")
     update = "UPDATE {0} SET version = version, updated_at = updated_at WHERE consumer_group = '' AND stream IS NULL"
@@ -23,12 +22,13 @@ def check_tables(connection: Connection, *, positions: bool) -> None:
         try:
             for statement in statements:
                 run(connection, statement.format(table))
-        except exc.DBAPIError as error:
-            found = stated(error)
+        except Exception as error:
+            if not (found := stated(error)):
+                raise
             connection.rollback()
-            if found and found.code in _NO_TABLE:
+            if found.code in _NO_TABLE:
                 raise ConsumerError(f"the table {table} is missing; run postrider schema apply --only inbox") from error
-            if found and found.lacks_grant:
+            if found.lacks_grant:
                 grant = f"GRANT {privileges} ON {table} TO {_user(connection, mysql=mysql)}"
                 raise ConsumerError(f"a privilege is missing; run {grant}") from error
             raise
@@ -36,6 +36,6 @@ def check_tables(connection: Connection, *, positions: bool) -> None:
 
 def _user(connection: Connection, *, mysql: bool) -> str:
     if not mysql:
-        return str(connection.scalar(text("SELECT quote_ident(current_user)")))
-    name, _, host = connection.scalar(text("SELECT current_user()")).rpartition("@")
+        return str(connection.execute("SELECT quote_ident(current_user)").scalar())
+    name, _, host = connection.execute("SELECT current_user()").scalar().rpartition("@")
     return "@".join(f"`{part.replace('`', '``')}`" for part in (name, host))

@@ -16,8 +16,8 @@ from alembic.script import ScriptDirectory
 from sqlalchemy import Connection, Table, inspect, text
 
 from .._schema import files
-from ..migrations import create_postrider_tables
-from .names import DEFAULT_OUTBOX
+from .._schema.files import DEFAULT_OUTBOX
+from .migrations import create_postrider_tables
 from .tables import PAYLOAD, STAND_IN
 
 log = logging.getLogger("alembic.autogenerate.postrider")

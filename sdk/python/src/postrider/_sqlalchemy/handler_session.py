@@ -11,11 +11,10 @@ from sqlalchemy import Connection, Engine, event
 from sqlalchemy.exc import InvalidRequestError
 from sqlalchemy.orm import Session, SessionTransaction
 
-from .._base.database import keep_savepoints
 from .._base.errors import UnavailableError
+from .._inbox.host import ADVICE, ROLLED_BACK
+from .connection import keep_savepoints
 
-_ADVICE = "let errors propagate, or catch them outside `with session.begin_nested():`"
-ROLLED_BACK = f"the transaction was rolled back in the handler; {_ADVICE}"
 ESCAPES = "would not commit with the inbox row; bind everything in this database to the consumer's engine"
 
 
@@ -142,7 +141,7 @@ class HandlerSession(Session):
     def close(self) -> None:
         """Keeps the changes, because the handler may go on. Those that an exception has cut short must not commit."""
         if sys.exception() and (self._postrider_changed or self.new or self.deleted or self.dirty):
-            self._postrider_abandoned = f"the session was closed by an exception, amid its changes; {_ADVICE}"
+            self._postrider_abandoned = f"the session was closed by an exception, amid its changes; {ADVICE}"
 
     reset = close
 

@@ -4,11 +4,11 @@ from collections.abc import Mapping
 from typing import Any
 from weakref import WeakSet
 
-from sqlalchemy import Connection, MetaData, TableClause
+from sqlalchemy import Connection, MetaData
 
-from .._base.database import Database
+from .._base.database import TableName
+from .._schema.files import DEFAULT_OUTBOX
 
-DEFAULT_OUTBOX = "outbox_events"
 # A writer has only a session, which does not know the metadata of its models.
 DECLARED: dict[str, WeakSet[MetaData]] = {}
 
@@ -27,18 +27,7 @@ def translations(connection: object) -> Mapping[str | None, str | None]:
     return options.get("schema_translate_map") or {}
 
 
-def outbox_on(connection: object, name: str) -> TableClause:
+def outbox_on(connection: object, name: str) -> TableName:
     """Returns the table in the schema to which the connection would send a model's statements."""
     schema, _, table = name.rpartition(".")
-    return TableClause(table, schema=translations(connection).get(schema or None, schema or None))
-
-
-def quoted(database: Database, *parts: str | None) -> str:
-    """Unlike SQLAlchemy's preparer, this leaves a percent sign for the statement to escape."""
-    mark = "`" if database in ("mysql", "mariadb") else '"'
-    return ".".join(mark + part.replace(mark, mark * 2) + mark for part in parts if part)
-
-
-def for_text(sql: str) -> str:
-    """Keeps text() from taking a colon for a parameter."""
-    return sql.replace(":", r"\:")
+    return TableName(table, translations(connection).get(schema or None, schema or None))

@@ -12,8 +12,11 @@ from sqlalchemy.exc import UnboundExecutionError
 from sqlalchemy.orm import Mapper, Session
 from sqlalchemy.orm.mapper import _all_registries
 
+from .._base.database import TableName
 from .._outbox.table import describe
-from .names import DECLARED, DEFAULT_OUTBOX, outbox_names, outbox_on, translations
+from .._schema.files import DEFAULT_OUTBOX
+from .connection import Adapter
+from .names import DECLARED, outbox_names, outbox_on, translations
 
 Bind = Engine | Connection
 
@@ -21,13 +24,13 @@ _CHOOSE = "pass the outbox's engine as bind"
 _ANY_INSERT = TableClause(DEFAULT_OUTBOX).insert()
 
 
-def locate(session: Session, table: str | None, bind: Bind | None) -> tuple[Connection, TableClause]:
+def locate(session: Session, table: str | None, bind: Bind | None) -> tuple[Connection, TableName]:
     """A handler's event belongs with its inbox row."""
     bind = bind or getattr(session, "_postrider_connection", None)
     return _choose(session, {bind} if bind else _binds_of_changes(session), table)
 
 
-def locate_for_test(session: Session) -> tuple[Connection, TableClause]:
+def locate_for_test(session: Session) -> tuple[Connection, TableName]:
     """A test reads the outbox that is beside the models, or else that of the session's own bind."""
     with as_in_flush(session):
         homes = _homes(session)
@@ -74,7 +77,7 @@ def _configured(session: Session) -> set[Bind]:
     return {*binds.values(), *filter(None, [session.bind])}
 
 
-def _choose(session: Session, binds: set[Bind], table: str | None) -> tuple[Connection, TableClause]:
+def _choose(session: Session, binds: set[Bind], table: str | None) -> tuple[Connection, TableName]:
     connections = {session.connection(bind_arguments={"bind": bind}) for bind in binds}
     names = [table] if table else outbox_names()
     if len(names) > 1:
@@ -82,27 +85,31 @@ def _choose(session: Session, binds: set[Bind], table: str | None) -> tuple[Conn
         names = [name for name in names if not changed.isdisjoint(DECLARED[name])] or names
     found = [(connection, outbox_on(connection, name)) for connection in connections for name in names]
     if len(found) > 1:
-        found = [each for each in found if describe(*each).types] or found[:1]
+        found = [each for each in found if _exists(*each)] or found[:1]
     if len({connection for connection, _ in found}) != 1:
         raise RuntimeError(f"the event could belong to the outboxes of several databases; {_CHOOSE}")
     if len(found) > 1:
-        listed = " and ".join(outbox.fullname for _, outbox in found)
+        listed = " and ".join(str(outbox) for _, outbox in found)
         raise RuntimeError(f"add_tables has named {listed}, and the event could belong to each; pass one as table")
     _check_tenant(*found[0])
     return found[0]
 
 
-def _check_tenant(connection: Connection, outbox: TableClause) -> None:
+def _exists(connection: Connection, outbox: TableName) -> bool:
+    return bool(describe(Adapter(connection), outbox).types)
+
+
+def _check_tenant(connection: Connection, outbox: TableName) -> None:
     """Refuses to guess whether the tenants of a schema_translate_map share an outbox."""
     schemas = translations(connection)
-    if outbox.schema and outbox.schema == schemas.get(None) and not describe(connection, outbox).types:
+    if outbox.schema and outbox.schema == schemas.get(None) and not _exists(connection, outbox):
         raise RuntimeError(
-            f"schema_translate_map leads to {outbox.fullname}, which is missing or hidden; create it, or name a shared "
+            f"schema_translate_map leads to {outbox}, which is missing or hidden; create it, or name a shared "
             f'outbox with its schema, as in add_tables(metadata, outbox="public.{outbox.name}")'
         )
     for placeholder, schema in schemas.items():
         unmapped = not outbox.schema and None not in schemas and schema
-        if unmapped and describe(connection, TableClause(outbox.name, schema=schema)).types:
+        if unmapped and _exists(connection, TableName(outbox.name, schema)):
             raise RuntimeError(
                 f"schema_translate_map leads to {schema}, which has an outbox of its own; name the outbox with its "
                 f'schema, as in add_tables(metadata, outbox="{placeholder}.{outbox.name}")'

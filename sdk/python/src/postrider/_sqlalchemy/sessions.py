@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
-import inspect
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextvars import copy_context
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, cast
 
-from sqlalchemy import Connection, Engine
+from sqlalchemy import Connection, Engine, Pool, QueuePool
 from sqlalchemy.exc import InvalidRequestError
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
-from sqlalchemy.util import await_only
+from sqlalchemy.util import await_only, greenlet_spawn
 
-from .._base.errors import ConsumerError, RejectedError
-from .._inbox.functions import GENERATOR
+from .._base import port
+from .._base.errors import ConsumerError
+from .._inbox.batch import Batch
 from .._inbox.handlers import Entry, Event
+from .._inbox.host import ROLLED_BACK, Bridge, Host
+from .connection import Adapter, database_of
 from .handler_session import (
     ESCAPES,
-    ROLLED_BACK,
     AsyncHandlerSession,
     HandlerSession,
     combined,
@@ -31,8 +34,11 @@ if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession
 
 
-@dataclass(frozen=True)
-class Sessions:
+_GREENLETS = Bridge(greenlet_spawn, await_only)
+
+
+@dataclass
+class Sessions(Host):
     """How to make the handlers' sessions. For async handlers, its methods must run in SQLAlchemy's greenlet."""
 
     engine: Engine
@@ -42,6 +48,10 @@ class Sessions:
     async_class: type[AsyncSession] | None = None
     scoped: object = None  # While a handler runs, this scoped session stands for the handler's.
     context: Callable[[], AbstractContextManager[object]] = nullcontext
+
+    def __post_init__(self) -> None:
+        self.database, self.bridge = database_of(self.engine.dialect), _GREENLETS if self.async_class else None
+        self.pool, self.max_connections = self.engine.pool, _pool_limit(self.engine.pool)
 
     @classmethod
     def of_sync(cls, source: object) -> Sessions:
@@ -85,24 +95,44 @@ class Sessions:
             sync_class, options = sync_class.class_, sync_class.kw | options
         return cls(engine.sync_engine, sync_class, options, engine, source.class_)
 
+    def connect(self) -> Adapter:
+        return Adapter(self.engine.connect())
+
     def run(
         self,
-        connection: Connection,
+        connection: port.Connection,
         entry: Entry,
         given: Event[Any],
         commit: Callable[[], None],
         restart: Callable[[], None],
     ) -> None:
-        """Calls the handler, and then the session's hooks around commit."""
-        with self.joined(connection, entry) as (session, for_handler):
+        with self._joined(cast(Adapter, connection).inner, entry) as (session, for_handler):
             session._postrider_restart = restart
-            self.call(entry, session, for_handler, given)
+            self._call(entry, session, for_handler, given)
             session._postrider_commit = commit
 
+    def run_batch(self, connection: port.Connection, batch: Batch) -> Generator[None]:
+        """A new session costs as much as a statement, so the next event gets this one if nothing tells them apart."""
+        inner, (entry, given) = cast(Adapter, connection).inner, batch.take()
+        options = inner.get_execution_options()
+        with self._joined(inner, entry) as (session, for_handler):
+            state = self.context is nullcontext and session._postrider_state(for_handler)
+            while True:
+                with batch.handling():
+                    context = copy_context()
+                    self._call(entry, session, for_handler, given)
+                    is_same = state and batch.has_next_of_its_type() and context == copy_context()
+                    if not is_same or session._postrider_state(for_handler) != state:
+                        session._postrider_prepare()
+                        break
+                entry, given = batch.take()
+            inner._execution_options = options  # A handler may have chosen a schema_translate_map.
+            yield
+
     @contextmanager
-    def joined(self, connection: Connection, entry: Entry) -> Iterator[tuple[HandlerSession, object]]:
+    def _joined(self, connection: Connection, entry: Entry) -> Iterator[tuple[HandlerSession, object]]:
         """Yields a session and what the handler gets for it, and commits that session after the block."""
-        session, for_handler = self._open(connection, entry.session_class)
+        session, for_handler = self._open(connection, entry.annotation)
         try:
             with lending(self.scoped, self.engine, for_handler) as end_loan, self.context():
                 session._postrider_begin()
@@ -120,46 +150,49 @@ class Sessions:
         finally:
             session._postrider_close()
 
-    def has_own_commit(self, entry: Entry) -> bool:
-        """Reports whether the session's class overrides commit, whose parts a batch could not take apart."""
-        wanted = getattr(entry.session_class, "sync_session_class", entry.session_class)
-        return not (self.sync_class.commit is getattr(wanted, "commit", Session.commit) is Session.commit)
+    def can_batch(self, entry: Entry) -> bool:
+        """If the session's class overrides commit, a batch cannot take its parts apart."""
+        wanted = _wanted_classes(entry.annotation)[0] or Session
+        return self.sync_class.commit is wanted.commit is Session.commit
 
-    def call(self, entry: Entry, session: HandlerSession, for_handler: object, given: Event[Any]) -> None:
+    def _call(self, entry: Entry, session: HandlerSession, for_handler: object, given: Event[Any]) -> None:
         result = entry.handler(for_handler, given)
         if result is not None or self.async_class:
-            self._finish(result)
+            self.finish(result)
         if session._postrider_abandoned:
             raise ConsumerError(session._postrider_abandoned)
 
-    def _finish(self, result: Any) -> None:  # noqa: ANN401 - It is whatever the handler has returned.
-        if self.async_class and inspect.isawaitable(result):
-            result = await_only(result)
-        elif self.async_class:  # It was registered after the start, and none of its statements was awaited.
-            raise RejectedError("permanent", "the handler is not async; use async def")
-        elif inspect.isawaitable(result):  # A decorator has hidden that, and the body has not run.
-            raise RejectedError("permanent", "the handler is async; use AsyncConsumer, or a plain def")
-        if inspect.isgenerator(result) or inspect.isasyncgen(result):
-            raise RejectedError("permanent", f"the handler {GENERATOR}")
-
-    def _open(self, connection: Connection, wanted: type | None) -> tuple[HandlerSession, object]:
+    def _open(self, connection: Connection, annotation: Any) -> tuple[HandlerSession, object]:  # noqa: ANN401
         # Inside a test's savepoint, a rollback() goes back to one of the session's own.
         options = {**self.options, "join_transaction_mode": "conditional_savepoint"}
-        wanted_sync = getattr(wanted, "sync_session_class", wanted)
+        wanted_sync, wanted_async = _wanted_classes(annotation)
         sync_class: Any = self.sync_class  # mypy takes a class for unhashable.
-        session_class = handler_class(combined(sync_class, wanted_sync if isinstance(wanted_sync, type) else None))
+        session_class = handler_class(combined(sync_class, wanted_sync))
         if self.async_engine and self.async_class:
             from sqlalchemy.ext.asyncio import AsyncConnection
 
             options |= {"bind": AsyncConnection(self.async_engine, connection), "sync_session_class": session_class}
             async_class: Any = self.async_class
-            async_class = combined(async_class, None if wanted is wanted_sync else wanted)
+            async_class = combined(async_class, wanted_async)
             for_handler = combined(async_class, AsyncHandlerSession)(**options)
             session = for_handler.sync_session
         else:
             session = for_handler = session_class(**options | {"bind": connection})
         session._postrider_connection = connection
         return session, for_handler
+
+
+@lru_cache(maxsize=256)
+def _wanted_classes(annotation: Any) -> tuple[Any, Any]:  # noqa: ANN401 - mypy takes a class for unhashable.
+    """Returns the classes of Session and of AsyncSession that a handler names, such as SQLModel's, or None for each."""
+    if hasattr(annotation, "sync_session_class"):
+        inner = annotation.sync_session_class
+        return inner if isinstance(inner, type) else None, annotation
+    return annotation if annotation and issubclass(annotation, Session) else None, None
+
+
+def _pool_limit(pool: Pool) -> int | None:
+    return pool.size() + pool._max_overflow if isinstance(pool, QueuePool) and pool._max_overflow >= 0 else None
 
 
 def _engine_of(options: Mapping[str, Any]) -> object:

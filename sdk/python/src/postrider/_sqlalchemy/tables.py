@@ -3,12 +3,14 @@
 from contextlib import suppress
 from weakref import WeakSet
 
-from sqlalchemy import BLANK_SCHEMA, Connection, MetaData, Table, TableClause, event, inspect, text
+from sqlalchemy import BLANK_SCHEMA, DDL, Connection, MetaData, Table, event, inspect, text
 from sqlalchemy.schema import CreateTable
 
-from .._base.database import database_of, skipping
+from .._base.database import TableName, for_text
 from .._schema import files
-from .names import DECLARED, DEFAULT_OUTBOX, declared_for, for_text, outbox_on
+from .._schema.files import DEFAULT_OUTBOX
+from .connection import database_of, skipping
+from .names import DECLARED, declared_for, outbox_on
 
 # This key of Table.info marks a stand-in, and names its part.
 STAND_IN = "postrider"
@@ -28,10 +30,8 @@ def add_tables(metadata: MetaData, *, outbox: str = DEFAULT_OUTBOX, payload: fil
         payload: The payload type of a new outbox on PostgreSQL. "bytes" takes any format, as other databases do.
     """
     files.check_payload(payload)
+    files.check_outbox(outbox)
     schema, _, table = outbox.rpartition(".")
-    reserved = {files.VERSION_TABLE, *files.TABLES["outbox"], *files.TABLES["inbox"]} - {DEFAULT_OUTBOX}
-    if not table or table.lower() in reserved or "." in schema or len(table.encode()) > 63:
-        raise ValueError(f"outbox is {outbox!r}; use table or schema.table, with up to 63 bytes for a name of its own")
     if (earlier := declared_for(metadata)) not in (None, outbox):
         raise ValueError(f"this metadata already has the outbox {earlier}; call add_tables once")
     DECLARED.setdefault(outbox, WeakSet()).add(metadata)
@@ -46,6 +46,10 @@ def add_tables(metadata: MetaData, *, outbox: str = DEFAULT_OUTBOX, payload: fil
     # Without the library, a service's directory of migrations can pass for the package alembic.
     with suppress(ModuleNotFoundError):
         from . import autogenerate  # noqa: F401 - Importing it registers it with Alembic.
+
+
+def ddl(statement: str) -> DDL:
+    return DDL(statement.replace("%", "%%"))  # type: ignore[no-untyped-call]
 
 
 def _add_stand_in(metadata: MetaData, part: files.Part, name: str, schema: str = "") -> Table:
@@ -63,7 +67,7 @@ def _create(stand_in: Table, connection: Connection, **_: object) -> None:
     outbox = outbox_on(connection, stand_in.fullname)
     part, payload = stand_in.info[STAND_IN], stand_in.info.get(PAYLOAD, "json")
     for statement in files.statements(database_of(connection.dialect), part, outbox, payload):
-        connection.execute(statement)
+        connection.execute(ddl(statement))
     # SQLAlchemy is about to create the stand-in itself. A mock engine only prints that, and takes no listeners.
     if isinstance(connection, Connection) and not event.contains(connection, "before_execute", _skip_stand_in):
         event.listen(connection, "before_execute", _skip_stand_in, retval=True)
@@ -76,9 +80,9 @@ def _create_parked(stand_in: Table, connection: Connection, **_: object) -> None
 
 def _drop(stand_in: Table, connection: Connection, **_: object) -> None:
     part, database = stand_in.info[STAND_IN], database_of(connection.dialect)
-    place = outbox_on(connection, stand_in.fullname) if part == "outbox" else TableClause(DEFAULT_OUTBOX)
+    place = outbox_on(connection, stand_in.fullname) if part == "outbox" else TableName(DEFAULT_OUTBOX)
     for name in files.TABLES[part][1:]:
-        connection.execute(files.ddl(files.relocated(f"DROP TABLE IF EXISTS {name}", database, place)))
+        connection.execute(ddl(files.relocated(f"DROP TABLE IF EXISTS {name}", database, place)))
     if isinstance(connection, Connection) and inspect(connection).has_table(files.VERSION_TABLE, place.schema):
         table = for_text(files.relocated(files.VERSION_TABLE, database, place))
         versions = ", ".join(map(str, files.files_of(database, part)))
