@@ -117,6 +117,31 @@ def test_batches_do_not_deadlock_each_other(db):
     engine.dispose()
 
 
+@on()
+def test_an_engine_in_autocommit_mode_fails_the_check_that_precedes_joining(db):
+    with pytest.raises(UnavailableError, match="autocommit mode"):
+        db.run(lambda engine: inbox_of(engine).check_tables(), isolation_level="AUTOCOMMIT")
+
+
+@on("mysql", "mariadb")
+def test_a_round_gives_back_no_connection_in_autocommit_mode(db):
+    def refuse(_, __, statement, *___):
+        if statement.startswith("UPDATE"):
+            raise RuntimeError
+
+    def run(engine):
+        inbox = inbox_of(engine)
+        inbox.positions.save({ROWS[0]: (-1, 1)}, {}, {})
+        inbox.check_tables()
+        event.listen(engine, "before_cursor_execute", refuse)
+        with pytest.raises(UnavailableError):
+            inbox.positions.save({ROWS[0]: (1, 2)}, {}, {})
+        event.remove(engine, "before_cursor_execute", refuse)
+        inbox.check_tables()
+
+    db.run(run, pool_size=1)
+
+
 @on("postgres", every=False)
 def test_a_connection_that_was_read_only_is_discarded(db):
     def run(engine):

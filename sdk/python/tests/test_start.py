@@ -55,7 +55,6 @@ def test_a_mistyped_argument_is_named(name, value):
         (Consumer, sessionmaker, "no engine"),
         (Consumer, lambda: create_engine("sqlite://"), "SingletonThreadPool"),
         (Consumer, lambda: create_engine(SYNC_URL, poolclass=StaticPool), "StaticPool"),
-        (Consumer, lambda: create_engine(SYNC_URL, isolation_level="AUTOCOMMIT"), "autocommit"),
         (Consumer, lambda: create_engine(SYNC_URL).execution_options(isolation_level="AUTOCOMMIT"), "autocommit"),
         (AsyncConsumer, lambda: create_engine(SYNC_URL), "use Consumer"),
         (AsyncConsumer, lambda: sessionmaker(create_engine(SYNC_URL)), "use Consumer"),

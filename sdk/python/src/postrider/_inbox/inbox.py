@@ -48,6 +48,8 @@ class Inbox:
 
     def check_tables(self) -> None:
         with self.connections.connect() as connection, independent_of_event():
+            with connection.begin():
+                connection.require_transaction()
             check_tables(connection, positions=self.keeps_positions)
 
     def count_parked_keys(self, topics: Sequence[str]) -> dict[str, int]:

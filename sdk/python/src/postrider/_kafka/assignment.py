@@ -34,6 +34,7 @@ _GAP = "Kafka deleted the offsets {0.first_offset} to {0.last_offset} of {0.topi
 _REPLACED = (
     "the inbox's tables were replaced, as when a dump is loaded; restart this consumer when the restore is complete"
 )
+TRUNCATED = re.compile(r"truncation.* end offset is (\d+)")  # Only the error's text has this offset.
 _OUT_OF_RANGE = (KafkaError._AUTO_OFFSET_RESET, KafkaError._LOG_TRUNCATION)
 # The client would skip such a record, or unpack it again and again.
 _UNREADABLE = (
@@ -329,7 +330,7 @@ class Assignments:
         self._fetcher.stop(owned.place)
         if error.code() in _UNREADABLE:
             self._pause_unreadable(owned, max(offset, owned.next), error.str())
-        elif truncated := re.search(r"truncation.* end offset is (\d+)", error.str()):
+        elif truncated := TRUNCATED.search(error.str()):
             self._on_truncated(owned, int(truncated[1]))
         else:
             owned.ask_at = time.monotonic() + 0.1

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from sqlalchemy.orm import Session, SessionTransactionOrigin, scoped_session
+from sqlalchemy.orm import Session, scoped_session
+
+from . import private
 
 if TYPE_CHECKING:  # It needs greenlet, which a synchronous service may lack.
     from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session
@@ -37,15 +39,10 @@ def _current(given: Any) -> Any:  # noqa: ANN401 - The callers check it.
 
 
 def is_after_flush(session: Session, function: str) -> bool:
-    """Reports whether a flush is under way, and fails unless it has already sent its statements.
-
-    SQLAlchemy has no public way to ask. A flush calls before_flush, begins a subtransaction, sends its statements with
-    _warn_on_events set, and then calls after_flush.
-    """
-    if not session._flushing:
+    """Reports whether a flush is under way, and fails unless it has already sent its statements."""
+    if not private.is_flushing(session):
         return False
-    origin = session._transaction and session._transaction.origin
-    if origin is not SessionTransactionOrigin.SUBTRANSACTION or session._warn_on_events:
+    if not private.has_flush_sent(session):
         raise RuntimeError(
             f"{function} was called before the flush has locked its rows, which could reorder the key's events; "
             "call it from an after_flush hook, where session.new and session.dirty still list the changes"

@@ -17,6 +17,7 @@ from sqlalchemy import Connection, Table, inspect, text
 
 from .._schema import files
 from .._schema.files import DEFAULT_OUTBOX
+from . import private
 from .migrations import create_postrider_tables
 from .tables import PAYLOAD, STAND_IN
 
@@ -70,8 +71,8 @@ def _render_downgrade(_: AutogenContext, __: _KeepTables) -> str:
 @comparators.dispatch_for("schema", **_FIRST)
 def _silence(context: AutogenContext, *_: object) -> None:
     """Keeps Alembic from logging our tables and columns as removed. The list is private, so _compare is the guard."""
-    filters = getattr(context, "_object_filters", None)
-    if _stand_ins(context) and (connection := context.connection) is not None and isinstance(filters, list):
+    filters = private.object_filters(context)
+    if _stand_ins(context) and (connection := context.connection) is not None and filters is not None:
         # Before Alembic 1.18 the filter comes too late to be called, so the catalog is read only on demand.
         is_ours = cache(lambda: _recognizer(context, connection, set(inspect(connection).get_table_names())))
         filters.append(lambda item, name, kind, *_: kind != "table" or not is_ours()(item.schema, name))

@@ -26,6 +26,7 @@ from .._base import port
 from .._base.database import Database, TableName
 from .._base.port import Expression, Result
 from .._outbox.rows import Row
+from . import private
 from .names import outbox_names, outbox_on
 
 _PACKET_LENGTH = 1_000_000
@@ -74,8 +75,8 @@ class Adapter(port.Connection):
             rows = cursor.fetchall() if "RETURNING" in statement or statement.startswith("SELECT") else ()
             count = cursor.rowcount
             cursor.close()
-        except BaseException as error:  # SQLAlchemy wraps it, and drops a connection that is lost or was interrupted.
-            self.inner._handle_dbapi_exception(error, sql, None, cursor, None)
+        except BaseException as error:
+            private.raise_as_own(self.inner, error, sql, cursor)
         return Result(count, rows)
 
     def insert(self, table: TableName, rows: list[Row], computed: Mapping[str, object], *, unless_taken: bool) -> bool:
@@ -104,13 +105,14 @@ class Adapter(port.Connection):
     @contextmanager
     def autocommit(self) -> Iterator[None]:
         """SQLAlchemy's option would reset the session's isolation level too."""
-        _set_autocommit(self.inner, True)
-        try:
-            with self.inner.begin():
+        with self.inner.begin():
+            try:
+                self.execute("SET autocommit = 1")
                 yield
-        finally:
-            if not self.is_lost:
-                _set_autocommit(self.inner, False)
+                self.execute("SET autocommit = 0")
+            except BaseException:
+                self.discard()  # The service must not get it back in that mode.
+                raise
 
     def require_transaction(self) -> None:
         proxy = self.inner.connection
@@ -133,20 +135,6 @@ class Adapter(port.Connection):
 
     def close(self) -> None:
         self.inner.close()
-
-
-def _set_autocommit(connection: Connection, on: bool) -> None:
-    driver: Any = connection.connection.dbapi_connection
-    try:
-        if callable(driver.autocommit):
-            driver.autocommit(on)
-        else:
-            driver.autocommit = on
-    except BaseException as error:
-        connection.invalidate()
-        if isinstance(error, Exception):
-            raise ConnectionError(str(error)) from error
-        raise
 
 
 @lru_cache(maxsize=256)

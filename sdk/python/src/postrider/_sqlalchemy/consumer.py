@@ -43,7 +43,7 @@ def _checked(sessions: Sessions) -> Sessions:
             f"the engine has a {type(engine.pool).__name__}, so a handler cannot have a transaction of its own; "
             "use a database file, or postrider.testing.deliver in a test"
         )
-    level = engine.get_execution_options().get("isolation_level") or engine.dialect._on_connect_isolation_level
+    level = engine.get_execution_options().get("isolation_level")
     # On SQLite, the service may send its own BEGIN.
     if sessions.database != "sqlite" and str(level).upper() == "AUTOCOMMIT":
         raise ValueError("the engine is in autocommit mode, so nothing is atomic; use one without it")

@@ -13,6 +13,7 @@ from sqlalchemy.orm import Session, SessionTransaction
 
 from .._base.errors import UnavailableError
 from .._inbox.host import ADVICE, ROLLED_BACK
+from . import private
 from .connection import keep_savepoints
 
 ESCAPES = "would not commit with the inbox row; bind everything in this database to the consumer's engine"
@@ -32,6 +33,7 @@ class HandlerSession(Session):
     _postrider_changed = False  # Statements have followed the handler's last commit().
     _postrider_has_committed = False
     _postrider_can_undo = True  # A rollback would go back no further than to the handler's last commit().
+    _postrider_prepared: SessionTransaction | None = None  # Its hooks have run, so it no longer counts as active.
     _postrider_abandoned = ""  # This says why the attempt must fail, whatever the handler has caught.
 
     def commit(self) -> None:
@@ -79,7 +81,8 @@ class HandlerSession(Session):
     def _postrider_run_hooks(self) -> SessionTransaction | None:
         if transaction := self.get_transaction():
             with self._postrider_muted("before_commit") if self._postrider_is_saved() else nullcontext():
-                transaction._prepare_impl()
+                private.prepare(transaction)
+            self._postrider_prepared = transaction
         return transaction
 
     def _postrider_is_saved(self) -> bool:
@@ -110,12 +113,13 @@ class HandlerSession(Session):
         """Returns what a handler could leave behind, or None if it has objects or a hook follows its transaction."""
         if self._postrider_has_committed:
             return None
-        self._postrider_changed, hooks, transaction = False, self.dispatch, self._transaction
+        self._postrider_changed, hooks = False, self.dispatch
         if hooks.before_commit or len(hooks.after_commit) > 1 or hooks.after_begin or hooks.after_transaction_end:
             return None
-        if not transaction or transaction._new or transaction._dirty or transaction._deleted:
+        transaction = self.get_nested_transaction() or self.get_transaction()
+        if not transaction or any(private.flushed(transaction)):
             return None
-        if self.identity_map or self._new or hooks.after_transaction_create:
+        if self.identity_map or self.new or hooks.after_transaction_create:
             return None
         options = self._postrider_connection.get_execution_options()
         return options, dict(self.info), dict(vars(self)), wrapper is self or dict(vars(wrapper))
@@ -123,7 +127,9 @@ class HandlerSession(Session):
     def _postrider_fail(self) -> None:
         """Runs the hooks of a rollback, which the inbox is about to make, unless the session has made it itself."""
         self._postrider_restart = None
-        if (transaction := self.get_transaction()) and transaction._state.name in ("ACTIVE", "PREPARED"):
+        if (transaction := self.get_transaction()) and (
+            transaction.is_active or transaction is self._postrider_prepared
+        ):
             with suppress(Exception):
                 self.dispatch.after_rollback(self)
                 self.dispatch.after_soft_rollback(self, transaction)
@@ -155,14 +161,14 @@ class HandlerSession(Session):
         return super().connection(bind_arguments, *args, **kwargs)
 
     def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:  # noqa: ANN401
-        clause = kwargs.get("clause")
-        self._postrider_changed |= self._flushing or (clause is not None and not clause.is_select)
         # A replica would hide the last events' changes, and take no lock. This is as_in_flush, but quicker.
-        flushing, self._flushing = self._flushing, True
+        flushing = private.swap_flushing(self, True)
         try:
+            clause = kwargs.get("clause")
+            self._postrider_changed |= flushing or (clause is not None and not clause.is_select)
             bind, inbox = super().get_bind(*args, **kwargs), self._postrider_connection
         finally:
-            self._flushing = flushing
+            private.swap_flushing(self, flushing)
         if bind is inbox or bind is inbox.engine:
             return inbox
         if same_database(bind.engine, inbox.engine):

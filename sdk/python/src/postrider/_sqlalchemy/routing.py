@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from itertools import chain
 from typing import Any
 
 from sqlalchemy import Connection, Engine, MetaData, Table, TableClause, inspect
 from sqlalchemy.exc import UnboundExecutionError
 from sqlalchemy.orm import Mapper, Session
-from sqlalchemy.orm.mapper import _all_registries
 
 from .._base.database import TableName
 from .._outbox.table import describe
 from .._schema.files import DEFAULT_OUTBOX
+from . import private
 from .connection import Adapter
 from .names import DECLARED, outbox_names, outbox_on, translations
 
@@ -32,7 +32,7 @@ def locate(session: Session, table: str | None, bind: Bind | None) -> tuple[Conn
 
 def locate_for_test(session: Session) -> tuple[Connection, TableName]:
     """A test reads the outbox that is beside the models, or else that of the session's own bind."""
-    with as_in_flush(session):
+    with private.as_in_flush(session):
         homes = _homes(session)
         binds = homes if len(homes) == 1 else {_default(session)}
     return _choose(session, binds, None)
@@ -45,15 +45,15 @@ def _binds_of_changes(session: Session) -> set[Bind]:
         for item in _pending(session):
             choose(inspect(item).mapper, item)
     transaction = session.get_transaction()
-    opened = transaction._connections.keys() if transaction else set()  # It has each connection and its engine.
+    opened = private.opened(transaction) if transaction else ()
     if choose is not None:
         return set(opened)
-    with as_in_flush(session):
+    with private.as_in_flush(session):
         used = {*opened, *_binds(session, _pending(session))}
         if len({bind.engine for bind in used}) == 1 and next(_changes(session), None) is not None:
             return {used.pop()}
         homes = _homes(session) or {_default(session)}
-        writers = homes | _known_binds(session, _mappers()) | (configured - {session.bind})
+        writers = homes | _known_binds(session, private.all_mappers()) | (configured - {session.bind})
         with suppress(UnboundExecutionError):
             writers.add(_default(session))
         if len(writers) == 1:  # Any other connection leads to a replica.
@@ -72,9 +72,7 @@ def _configured(session: Session) -> set[Bind]:
     """Returns the binds that the session was given, unless it chooses in its own way, where some may be replicas."""
     if getattr(session.get_bind, "__module__", None) not in (Session.__module__, "flask_sqlalchemy.session"):
         return set()
-    own = vars(session)  # SQLAlchemy 2.0 and Flask-SQLAlchemy keep them private.
-    binds = getattr(own.get("_db"), "engines", None) or own.get("binds") or own.get("_Session__binds") or {}
-    return {*binds.values(), *filter(None, [session.bind])}
+    return {*private.binds_of(session).values(), *filter(None, [session.bind])}
 
 
 def _choose(session: Session, binds: set[Bind], table: str | None) -> tuple[Connection, TableName]:
@@ -116,16 +114,6 @@ def _check_tenant(connection: Connection, outbox: TableName) -> None:
             )
 
 
-@contextmanager
-def as_in_flush(session: Session) -> Iterator[None]:
-    """A session that reads from a replica chooses the primary by this attribute, as in SQLAlchemy's manual."""
-    before, session._flushing = session._flushing, True
-    try:
-        yield
-    finally:
-        session._flushing = before
-
-
 def _pending(session: Session) -> Iterable[Any]:
     return chain(session.new, session.dirty, session.deleted)
 
@@ -133,8 +121,10 @@ def _pending(session: Session) -> Iterable[Any]:
 def _changes(session: Session) -> Iterator[Any]:
     """Yields the objects that the transaction has flushed or will flush, as far as the service still refers to them."""
     yield from _pending(session)
-    for transaction in session._transaction._iterate_self_and_parents() if session._transaction else ():
-        yield from chain(transaction._new, transaction._dirty, transaction._deleted)
+    transaction = session.get_nested_transaction() or session.get_transaction()
+    while transaction:
+        yield from chain(*private.flushed(transaction))
+        transaction = transaction.parent
 
 
 def _binds(session: Session, objects: Iterable[Any]) -> set[Bind]:
@@ -148,7 +138,7 @@ def _default(session: Session) -> Bind:
 def _homes(session: Session) -> set[Bind]:
     """Returns the binds of the models that add_tables has put an outbox beside."""
     beside = set[MetaData]().union(*DECLARED.values())
-    mappers = [mapper for mapper in _mappers() if _metadata(mapper) in beside]
+    mappers = [mapper for mapper in private.all_mappers() if _metadata(mapper) in beside]
     unmapped = (table for metadata in beside - set(map(_metadata, mappers)) for table in metadata.tables.values())
     return _known_binds(session, [*mappers, *(table for table in unmapped if table.columns)])
 
@@ -159,10 +149,6 @@ def _known_binds(session: Session, models: Iterable[Mapper[Any] | Table]) -> set
         with suppress(Exception):  # The process can have models that this session does not serve.
             found.add(session.get_bind(model) if isinstance(model, Mapper) else session.get_bind(clause=model.insert()))
     return found
-
-
-def _mappers() -> Iterator[Mapper[Any]]:
-    return chain.from_iterable(registry.mappers for registry in _all_registries())
 
 
 def _metadata(mapper: Mapper[Any]) -> MetaData | None:

@@ -9,16 +9,16 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, cast
 
-from sqlalchemy import Connection, Engine, Pool, QueuePool
+from sqlalchemy import Connection, Engine
 from sqlalchemy.exc import InvalidRequestError
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
-from sqlalchemy.util import await_only, greenlet_spawn
 
 from .._base import port
 from .._base.errors import ConsumerError
 from .._inbox.batch import Batch
 from .._inbox.handlers import Entry, Event
-from .._inbox.host import ROLLED_BACK, Bridge, Host
+from .._inbox.host import ROLLED_BACK, Host
+from . import private
 from .connection import Adapter, database_of
 from .handler_session import (
     ESCAPES,
@@ -34,9 +34,6 @@ if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession
 
 
-_GREENLETS = Bridge(greenlet_spawn, await_only)
-
-
 @dataclass
 class Sessions(Host):
     """How to make the handlers' sessions. For async handlers, its methods must run in SQLAlchemy's greenlet."""
@@ -50,8 +47,12 @@ class Sessions(Host):
     context: Callable[[], AbstractContextManager[object]] = nullcontext
 
     def __post_init__(self) -> None:
-        self.database, self.bridge = database_of(self.engine.dialect), _GREENLETS if self.async_class else None
-        self.pool, self.max_connections = self.engine.pool, _pool_limit(self.engine.pool)
+        self.database = database_of(self.engine.dialect)
+        self.pool, self.max_connections = self.engine.pool, private.pool_limit(self.engine.pool)
+        if self.async_class:
+            from .greenlets import GREENLETS  # It needs greenlet, which a synchronous service may lack.
+
+            self.bridge = GREENLETS
 
     @classmethod
     def of_sync(cls, source: object) -> Sessions:
@@ -126,7 +127,7 @@ class Sessions(Host):
                         session._postrider_prepare()
                         break
                 entry, given = batch.take()
-            inner._execution_options = options  # A handler may have chosen a schema_translate_map.
+            private.restore_options(inner, options)  # A handler may have chosen a schema_translate_map.
             yield
 
     @contextmanager
@@ -189,10 +190,6 @@ def _wanted_classes(annotation: Any) -> tuple[Any, Any]:  # noqa: ANN401 - mypy 
         inner = annotation.sync_session_class
         return inner if isinstance(inner, type) else None, annotation
     return annotation if annotation and issubclass(annotation, Session) else None, None
-
-
-def _pool_limit(pool: Pool) -> int | None:
-    return pool.size() + pool._max_overflow if isinstance(pool, QueuePool) and pool._max_overflow >= 0 else None
 
 
 def _engine_of(options: Mapping[str, Any]) -> object:
