@@ -4,9 +4,7 @@ Its client joins no group. A member's client could not restart one partition: it
 out of range, and a rebalance can undo one.
 """
 
-import threading
 from collections.abc import Mapping
-from concurrent.futures import Future
 from typing import Any
 
 import confluent_kafka
@@ -77,22 +75,6 @@ class Fetcher:
         """They pass transaction markers, and are negative until something has been read."""
         found = self._client.position([TopicPartition(*place) for place in self.places]) if self.places else []
         return {(p.topic, p.partition): p.offset for p in found}
-
-    def committed(self, partitions: list[TopicPartition], timeout: float) -> Future[list[TopicPartition]]:
-        """Asks for the group's offsets, from any thread.
-
-        An admin client could too, but once it has lost the coordinator, it can hang for good or abort the process.
-        """
-        answer: Future[list[TopicPartition]] = Future()
-
-        def ask() -> None:
-            try:
-                answer.set_result(self._client.committed(partitions, timeout=timeout))
-            except Exception as error:
-                answer.set_exception(error.with_traceback(None))
-
-        threading.Thread(target=ask, name="offsets", daemon=True).start()
-        return answer
 
     def log_end(self, place: Place) -> int:
         return self._client.get_watermark_offsets(TopicPartition(*place), cached=True)[1] if place in self.places else 0

@@ -18,6 +18,7 @@ from .._backlog.partition import Place
 from .._inbox.workers import Workers
 from .._position.position import row_of
 from .assignment import Assignments
+from .committed import CommittedOffsets
 from .dead_letter_writer import DeadLetterWriter
 from .fetcher import Fetcher
 from .latest import Latest
@@ -67,9 +68,10 @@ class Member:
         with ExitStack() as clients:
             self._client = confluent_kafka.Consumer(settings | on_error | {"on_commit": self._on_commit})
             clients.callback(self._leave)
-            fetching = fetcher_settings(kafka, group) | on_error
-            self._fetcher = clients.enter_context(closing(Fetcher(fetching, self._backlog)))
-            self.monitor = TopicMonitor(kafka, group, self._fetcher.committed, workers.steps.inbox.originals, stopping)
+            fetching = fetcher_settings(kafka, group)
+            self._fetcher = clients.enter_context(closing(Fetcher(fetching | on_error, self._backlog)))
+            committed = clients.enter_context(closing(CommittedOffsets(fetching)))
+            self.monitor = TopicMonitor(kafka, group, committed.ask, workers.steps.inbox.originals, stopping)
             clients.callback(self.monitor.close)
             self._copies = clients.enter_context(closing(DeadLetterWriter(kafka, group, workers, self.monitor)))
             self._clients = clients.pop_all()
