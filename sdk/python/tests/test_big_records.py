@@ -110,12 +110,8 @@ def test_a_record_that_the_client_takes_but_does_not_return_is_not_passed(shop, 
     with shop.consuming() as consumer:
         until(lambda: shop.offsets() == {0: 1})
         shop.send(0, "taken", "after")
-        named = f"cannot fetch {shop.name}[0]@1" if failure is SystemError else "RuntimeError"
-        until(lambda: named in (consumer.status().error or ""))
-        if failure is SystemError:
-            shop.send(1, "other")
-            shop.await_effects("other")
+        until(lambda: failure.__name__ in (consumer.status().error or ""))
     monkeypatch.undo()
     with shop.consuming():
         shop.await_effects("after")
-    assert [name for name in shop.entered if name != "other"] == ["before", "taken", "after"]
+    assert shop.entered == ["before", "taken", "after"]

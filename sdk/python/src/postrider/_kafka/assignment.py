@@ -173,13 +173,11 @@ class Assignments:
         owned.next, owned.problem = record.offset + 1, ""
         return True
 
-    def stop_ahead(self, cause: str) -> bool:
+    def stop_ahead(self) -> None:
         """After an exception, the client can have passed a record that never reached the backlog."""
-        ahead = {place: at for place, at in self._fetcher.positions().items() if at > self.owned[place].next}
-        for place, position in ahead.items():
-            self._fetcher.stop(place)
-            self._pause_unreadable(self.owned[place], position - 1, cause)
-        return bool(ahead)
+        for place, position in self._fetcher.positions().items():
+            if position > self.owned[place].next:
+                self._fetcher.stop(place)
 
     def lags(self) -> dict[Place, int]:
         ends = {owned: max(owned.log_end, self._fetcher.log_end(place)) for place, owned in self.owned.items()}

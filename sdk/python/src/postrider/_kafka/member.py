@@ -117,10 +117,9 @@ class Member:
         self._fetcher.resume_drained()
         try:
             self._fetch(min(max(next_due, 0.002), 0.01 if self._assignment.expects_answer else 0.1))
-        except Exception as error:
-            stopped = self._assignment.stop_ahead(type(error).__name__)
-            if not stopped or not isinstance(error, MemoryError | SystemError):  # The client wraps the former.
-                raise
+        except Exception:
+            self._assignment.stop_ahead()
+            raise
 
     def _fetch(self, timeout: float) -> None:
         for n in range(200):
