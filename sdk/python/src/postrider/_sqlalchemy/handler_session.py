@@ -152,6 +152,7 @@ class HandlerSession(Session):
     reset = close
 
     def _postrider_close(self) -> None:
+        self._postrider_prepared = None  # It refers to this session, and only the collector would free the two.
         super().close()
 
     def connection(self, bind_arguments: dict[str, Any] | None = None, *args: Any, **kwargs: Any) -> Connection:  # noqa: ANN401
