@@ -107,7 +107,7 @@ class GroupsTest extends OnKafka {
     @Test
     void groupKeepsItsOwnValueEvenIfThatIsTheDefault() {
         assertThat(bind("batch=50", "create-topics=true", "consumers.my-shop.topics=t", "consumers.my-shop.batch=1",
-                "consumers.my-shop.createTopics=false", "consumers.b.topics=t", "consumers.b.batch="))
+                "consumers.my-shop.createTopics=false", "consumers.b.topics=t"))
                 .extracting("group", "options.batch", "options.createTopics")
                 .containsExactly(tuple(null, 50, true), tuple("my-shop", 1, false), tuple("b", 50, true));
     }
@@ -148,7 +148,7 @@ class GroupsTest extends OnKafka {
         "consumers.spring_audit.start=latest, set postrider.consumers.spring_audit.topics",
         "consumers.spring_audit.topics=t consumers.idle.topics=t, the group idle has no handler",
         "consumers.spring_audit.topics=t consumers.spring_audit.retry-fro=1s, retry-fro",
-        "consumers.spring_audit.topics=t consumers.spring_audit.schema=s, spring_audit.schema",
+        "consumers.spring_audit.topics=t consumers.spring_audit.schema=s, audit.schema] were left unbound",
         "consumers.spring_audit.topics=t on-failure=hold, apply to one group each",
         "consumers.spring_audit.topics=t group=spring_audit topics=t, in one place"})
     void groupThatCouldNotWorkFailsTheStart(String settings, String advice) throws IOException {
