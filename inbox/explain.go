@@ -26,8 +26,8 @@ func explain(d outbox.Dialect, err error, tables ...string) error {
 			continue
 		}
 		if slices.Contains([]string{ownTable, ownHorizon, ownMarks}, parts[len(parts)-1]) {
-			return &diagnosis.Diagnosis{Cause: err.Error(), Err: err,
-				Steps: []string{"qualify its name if it is in another schema, or, for a new consumer, create it with postrider schema apply --only inbox"}}
+			return &diagnosis.Diagnosis{Reason: err.Error(), Err: err,
+				Fix: diagnosis.Say("qualify its name if it is in another schema, or, for a new consumer, create it with ").Run("postrider schema apply --only inbox")}
 		}
 		return fmt.Errorf("%w; configure the name of the existing table, or, for a new consumer, create it", err)
 	}

@@ -149,8 +149,8 @@ func (p *pruner) checkCascade(ctx context.Context) error {
 	if found == "" {
 		return err
 	}
-	return &diagnosis.Diagnosis{ID: diagnosis.TableCascade, Cause: "that would also delete rows of " + found,
-		Steps: []string{"declare the foreign key ON DELETE SET NULL to keep them, or set PruneOptions.AllowCascade to delete them too"}}
+	return &diagnosis.Diagnosis{ID: diagnosis.TableCascade, Reason: "that would also delete rows of " + found,
+		Fix: diagnosis.Say("declare the foreign key ON DELETE SET NULL to keep them, or set PruneOptions.AllowCascade to delete them too")}
 }
 
 // count is the dry run of a walk up to end.

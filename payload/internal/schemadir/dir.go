@@ -215,8 +215,8 @@ func (d *documents) compile(file string) (*Schema, error) {
 	var missing *jsonschema.LoadURLError
 	if errors.As(err, &missing) {
 		name := strings.TrimPrefix(missing.URL, base)
-		return nil, &diagnosis.Diagnosis{Cause: fmt.Sprintf("%q is not in the directory, and references are never fetched", name),
-			Steps: []string{"copy it into a subdirectory"}, Err: &fs.PathError{Op: "resolve", Path: name, Err: missing}}
+		return nil, &diagnosis.Diagnosis{Reason: fmt.Sprintf("%q is not in the directory, and references are never fetched", name),
+			Fix: diagnosis.Say("copy it into a subdirectory"), Err: &fs.PathError{Op: "resolve", Path: name, Err: missing}}
 	}
 	var invalid *jsonschema.SchemaValidationError
 	if errors.As(err, &invalid) {

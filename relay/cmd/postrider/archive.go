@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -37,7 +38,7 @@ func archiveRestoreCommand(c *cli) *cobra.Command {
 	cmd.Flags().BoolVar(&options.IncludeDead, "include-dead", false, "also restore dead events as SENT, although they were never published")
 	cmd.RunE = func(cmd *cobra.Command, paths []string) error {
 		if len(paths) == 0 {
-			return &usageError{thing: commandName(cmd), reason: "no archive given", next: "pass archive files or directories"}
+			return diagnosis.Usage.New(commandName(cmd), "no archive given").Say("pass archive files or directories")
 		}
 		for _, path := range paths {
 			if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {

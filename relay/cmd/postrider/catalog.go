@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/payload/catalog"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 )
@@ -45,7 +46,7 @@ func loadSchemas(key, dir string) (*catalog.Schemas, error) {
 }
 
 func schemaDirError(key, dir string, err error) error {
-	return &usageError{thing: key, reason: fmt.Sprintf("cannot load the schemas in %q", dir), next: err.Error()}
+	return diagnosis.Usage.New(key, fmt.Sprintf("cannot load the schemas in %q", dir)).Then(diagnosis.Message(err))
 }
 
 type catalogEntry struct {
@@ -58,7 +59,7 @@ type catalogEntry struct {
 
 func (c *cli) listCatalog(ctx context.Context, scan int) error {
 	if scan < 1 || scan > maxCatalogScan {
-		return &usageError{thing: "--scan", reason: fmt.Sprintf("must be between 1 and %d", maxCatalogScan)}
+		return diagnosis.Usage.New("--scan", fmt.Sprintf("must be between 1 and %d", maxCatalogScan))
 	}
 	cfg, err := c.loadConfig()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/payload/catalog"
 )
 
@@ -29,10 +30,10 @@ func catalogCheck(c *cli) *cobra.Command {
 		RunE: func(_ *cobra.Command, dirs []string) error {
 			directions := compatibilityModes[strings.ToLower(mode)]
 			if directions == nil {
-				return &usageError{thing: "--mode", reason: "unknown mode", next: "use full, backward or forward"}
+				return diagnosis.Usage.New("--mode", "unknown mode").Say("use full, backward or forward")
 			}
 			if against == "" {
-				return &usageError{thing: "--against", reason: "is required", next: "pass the directory with the earlier schemas"}
+				return diagnosis.Usage.New("--against", "is required").Say("pass the directory with the earlier schemas")
 			}
 			dir, err := c.catalogDir(dirs)
 			if err != nil {
@@ -66,7 +67,7 @@ func (c *cli) catalogDir(args []string) (string, error) {
 		return "", err
 	}
 	if loaded.Catalog.Dir == "" {
-		return "", &usageError{thing: "catalog.dir", reason: "is not set", next: "set it, or pass the directory as an argument"}
+		return "", diagnosis.Usage.New("catalog.dir", "is not set").Say("set it, or pass the directory as an argument")
 	}
 	return loaded.Catalog.Dir, nil
 }

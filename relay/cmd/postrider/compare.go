@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 )
 
@@ -28,7 +29,7 @@ func compareCommand(c *cli) *cobra.Command {
 
 func (c *cli) compare(ctx context.Context, o verify.CompareOptions) error {
 	if o.Events < 1 || o.Records < 1 {
-		return &usageError{thing: "--events and --records", reason: "must be at least 1"}
+		return diagnosis.Usage.New("--events and --records", "must be at least 1")
 	}
 	cfg, err := c.loadConfig(needKafka)
 	if err != nil {
@@ -74,6 +75,6 @@ func drawComparison(t *table, r *verify.Comparison) {
 		t.row("there are no events to compare")
 	}
 	for _, note := range r.Notes {
-		t.row(note)
+		t.row(note.String())
 	}
 }

@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/adopt/infer"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/config/starter"
 	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -146,7 +146,7 @@ func (c *cli) fileProblems(loaded *config.Loaded) config.Problems {
 func (c *cli) printFindings(problems config.Problems) error {
 	findings := make([]finding, len(problems))
 	for i, p := range problems {
-		findings[i] = finding{Where: p.Where.String(), Key: p.Key, Reason: p.Reason, Next: p.Next}
+		findings[i] = finding{Where: p.Where.String(), Key: p.Thing, Reason: p.Reason, Next: p.Fix.String()}
 	}
 	result := map[string]any{"valid": len(findings) == 0, "problems": findings}
 	err := c.print(result, func(t *table) {
@@ -184,26 +184,26 @@ func configInit(c *cli) *cobra.Command {
 		RunE: func(cmd *cobra.Command, files []string) error {
 			text, err := config.Template(preset)
 			if err != nil {
-				return &usageError{thing: "--preset", reason: err.Error()}
+				return diagnosis.Usage.New("--preset", err.Error())
 			}
 			if annotated && (cmd.Flags().Changed("from-table") || cmd.Flags().Changed("from-debezium")) {
-				return &usageError{thing: "--annotated", reason: "conflicts with --from-table and --from-debezium", next: "remove --annotated"}
+				return diagnosis.Usage.New("--annotated", "conflicts with --from-table and --from-debezium").Say("remove --annotated")
 			}
 			if cmd.Flags().Changed("from-table") {
 				return c.initFromTable(cmd, tableName, answers, files)
 			}
 			if answers.ConfirmPending || answers.IgnoreColumns != nil {
-				return &usageError{thing: "--confirm-pending and --ignore-column", reason: "apply only to --from-table", next: "add --from-table NAME, or remove them"}
+				return diagnosis.Usage.New("--confirm-pending and --ignore-column", "apply only to --from-table").Say("add --from-table NAME, or remove them")
 			}
 			if cmd.Flags().Changed("from-debezium") {
 				if cmd.Flags().Changed("preset") && preset != "debezium" {
-					return &usageError{thing: "--preset", reason: "conflicts with --from-debezium", next: "remove one of them"}
+					return diagnosis.Usage.New("--preset", "conflicts with --from-debezium").Say("remove one of them")
 				}
 				if text, err = c.fromDebezium(connector); err != nil {
 					return err
 				}
 			} else if connector != (connectorFlags{}) {
-				return &usageError{thing: "--connect-worker, --connector-name and --connector-table", reason: "apply only to --from-debezium", next: "add --from-debezium FILE, or remove them"}
+				return diagnosis.Usage.New("--connect-worker, --connector-name and --connector-table", "apply only to --from-debezium").Say("add --from-debezium FILE, or remove them")
 			} else if !annotated {
 				if text, err = starter.File(text); err != nil {
 					return err
@@ -246,11 +246,11 @@ func writeNew(name, text string) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	switch {
 	case errors.Is(err, os.ErrExist):
-		return &event.SetupError{Kind: event.SetupConflict, Thing: name, Reason: "already exists", Fix: "choose another name"}
+		return diagnosis.Conflict.New(name, "already exists").Say("choose another name")
 	case errors.Is(err, os.ErrPermission):
-		return &event.SetupError{Kind: event.SetupPermission, Thing: name, Reason: "permission denied", Fix: "choose another path"}
+		return diagnosis.Permission.New(name, "permission denied").Say("choose another path")
 	case errors.Is(err, os.ErrNotExist):
-		return &event.SetupError{Kind: event.SetupNotFound, Thing: name, Reason: "its directory does not exist", Fix: "create it, or choose another path"}
+		return diagnosis.NotFound.New(name, "its directory does not exist").Say("create it, or choose another path")
 	case err != nil:
 		return fmt.Errorf("write %s: %w", name, err)
 	}

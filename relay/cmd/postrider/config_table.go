@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/adopt/infer"
 	"github.com/postrider/postrider/relay/internal/config"
@@ -57,7 +58,7 @@ func (c *cli) initFromTable(cmd *cobra.Command, name string, answers infer.Answe
 
 func (c *cli) inferTable(cmd *cobra.Command, name string, answers infer.Answers, file string) (*infer.Result, error) {
 	if cmd.Flags().Changed("from-debezium") {
-		return nil, &usageError{thing: "--from-table", reason: "conflicts with --from-debezium", next: "remove one of them"}
+		return nil, diagnosis.Usage.New("--from-table", "conflicts with --from-debezium").Say("remove one of them")
 	}
 	options, err := c.configOptions()
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 const (
@@ -15,7 +17,7 @@ const (
 // confirm asks at a terminal; without one the answer must have been given as --yes.
 func (c *cli) confirm(ctx context.Context, what string) error {
 	if !isTerminal(c.in) {
-		return &usageError{thing: what, reason: "confirmation required, but stdin is not a terminal", next: "add --dry-run to preview\nadd --yes to confirm"}
+		return diagnosis.Usage.New(what, "confirmation required, but stdin is not a terminal").Say("add --dry-run to preview\nadd --yes to confirm")
 	}
 	fmt.Fprint(c.errOut, what+"? [y/N] ")
 	answer := make(chan string, 1)
@@ -29,7 +31,7 @@ func (c *cli) confirm(ctx context.Context, what string) error {
 		return context.Cause(ctx)
 	case said := <-answer:
 		if said != "y" && said != "yes" {
-			return &usageError{thing: what, reason: "canceled"}
+			return diagnosis.Usage.New(what, "canceled")
 		}
 		return nil
 	}

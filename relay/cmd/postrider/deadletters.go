@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -68,18 +69,18 @@ func (f *letterFlags) read(ids []string) (deadletters.Filter, error) {
 	out := f.filter
 	out.IDs, out.Group = ids, f.group
 	if f.group == "" && f.topic == "" {
-		return out, &usageError{thing: "--group", reason: "is required", next: "pass the consumer group, or use --topic for a dead-letter topic"}
+		return out, diagnosis.Usage.New("--group", "is required").Say("pass the consumer group, or use --topic for a dead-letter topic")
 	}
 	if f.limit < 1 {
-		return out, &usageError{thing: "--limit", reason: "must be at least 1"}
+		return out, diagnosis.Usage.New("--limit", "must be at least 1")
 	}
 	if c := f.filter.Class; f.group != "" && c != "" && !slices.Contains(ops.DeadLetterClasses, c) {
-		return out, &usageError{thing: "--class", reason: fmt.Sprintf("unknown class %q", c), next: "use " + strings.Join(ops.DeadLetterClasses, ", ")}
+		return out, diagnosis.Usage.New("--class", fmt.Sprintf("unknown class %q", c)).Say("use " + strings.Join(ops.DeadLetterClasses, ", "))
 	}
 	for _, word := range f.status {
 		state := deadletters.State(strings.ToLower(strings.TrimSpace(word)))
 		if !slices.Contains(letterStates, state) {
-			return out, &usageError{thing: "--status " + word, reason: "unknown state", next: "use open, replayed or discarded"}
+			return out, diagnosis.Usage.New("--status "+word, "unknown state").Say("use open, replayed or discarded")
 		}
 		out.States = append(out.States, state)
 	}
@@ -265,15 +266,15 @@ func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, chain ops
 	case l.State != deadletters.Open || l.Group == "":
 	case doc.TooOld:
 		c.talk("the inbox was pruned and cannot tell whether this event was applied, so the consumer rejects a replay too")
-		c.advise("check the consumer's data and correct it if needed, then run: postrider deadletters discard --group %s %s",
-			shellquote.Word(l.Group), l.Position)
+		c.advise(diagnosis.Say("check the consumer's data and correct it if needed, then run: ").Run(fmt.Sprintf("postrider deadletters discard --group %s %s",
+			shellquote.Word(l.Group), l.Position)))
 	case len(l.Key) > 0:
 		if doc.OtherClient {
 			c.talk("warning: %s", deadletters.OrderWarning)
 		} else if doc.Skipped {
 			c.talk("warning: %s", deadletters.SkipWarning)
 		}
-		c.advise("fix the cause, then run: postrider deadletters replay --group %s --key %s", shellquote.Word(l.Group), shellquote.Word(string(l.Key)))
+		c.advise(diagnosis.Say("fix the cause, then run: ").Run("postrider deadletters replay --group " + shellquote.Word(l.Group) + " --key " + shellquote.Word(string(l.Key))))
 	}
 	for i := range found[:len(found)-1] {
 		c.talk("earlier dead-letter record for this event: %s (%s)", found[i].Position, found[i].State)

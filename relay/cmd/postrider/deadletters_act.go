@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -72,10 +73,10 @@ func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
 			return err
 		}
 		if slices.ContainsFunc(filter.States, func(s deadletters.State) bool { return s != deadletters.Open }) {
-			return &usageError{thing: "--status", reason: "only open records can be " + string(a.act.Do), next: "use --status open"}
+			return diagnosis.Usage.New("--status", "only open records can be "+string(a.act.Do)).Say("use --status open")
 		}
 		if !a.flags.selective(ids) && !*all {
-			return &usageError{thing: commandName(cmd), reason: "no records selected", next: "pass event ids, a filter such as --class permanent, or --all"}
+			return diagnosis.Usage.New(commandName(cmd), "no records selected").Say("pass event ids, a filter such as --class permanent, or --all")
 		}
 		if a.act.By == "" {
 			a.act.By = whoami()
@@ -136,7 +137,7 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *d
 	}
 	if !a.act.DryRun && err == nil && len(res.Blocked) > 0 {
 		c.talk("keys still blocked by the records of later events: %s", ops.NameKeys(res.Blocked))
-		c.advise("replay or discard those with --key, or see postrider inbox blocked --group GROUP")
+		c.advise(diagnosis.Say("replay or discard those with --key, or see ").Run("postrider inbox blocked --group GROUP"))
 	}
 	return errors.Join(append([]error{err, printed}, res.Absent...)...)
 }

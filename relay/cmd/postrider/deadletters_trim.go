@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -41,7 +42,7 @@ func lettersTrimCommand(c *cli) *cobra.Command {
 			if _, err := r.read(nil); err != nil {
 				return err
 			} else if !cmd.Flags().Changed("older-than") || r.age < 0 {
-				return &usageError{thing: "--older-than", reason: "needs an age", next: "pass one such as 30d, or 0s for every closed record"}
+				return diagnosis.Usage.New("--older-than", "needs an age").Say("pass one such as 30d, or 0s for every closed record")
 			}
 			return c.withLetters(cmd.Context(), &r.letterFlags, func(cfg *store.Target, topic *deadletters.Topic) error {
 				return r.run(cmd.Context(), c, cfg, topic)

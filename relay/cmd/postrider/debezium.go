@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/adopt/debezium"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func connectConfigCommand(c *cli) *cobra.Command {
@@ -26,7 +26,7 @@ func connectConfigCommand(c *cli) *cobra.Command {
 			}
 			connector, notes, err := debezium.Export(&cfg.Config)
 			if err != nil {
-				return &usageError{thing: "connect-config", reason: err.Error()}
+				return diagnosis.Usage.New("connect-config", err.Error())
 			}
 			for _, note := range notes {
 				c.talk("postrider: %s", note)
@@ -88,12 +88,12 @@ func (c *cli) readConnectFile(kind, name, fix string, read func(io.Reader) error
 	if err == nil {
 		return nil
 	}
-	e := &event.SetupError{Kind: event.SetupUsage, Thing: kind + " " + name, Reason: err.Error(), Fix: fix}
+	e := diagnosis.Usage.New(kind+" "+name, err.Error()).Say(fix)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		e.Kind, e.Reason = event.SetupNotFound, "does not exist"
+		e.Kind, e.Reason = diagnosis.NotFound, "does not exist"
 	case errors.Is(err, os.ErrPermission):
-		e.Kind, e.Reason, e.Fix = event.SetupPermission, "permission denied", "grant this user read access"
+		e.Kind, e.Reason, e.Fix = diagnosis.Permission, "permission denied", diagnosis.Say("grant this user read access")
 	}
 	return e
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/demo"
 	"github.com/postrider/postrider/relay/internal/text/duration"
@@ -108,9 +109,9 @@ func demoVerdict(ctx context.Context, s demo.Summary) error {
 func checkDemo(o demo.Options) error {
 	switch {
 	case o.For < 0:
-		return &usageError{thing: "--for", reason: "cannot be negative", next: "use a duration such as 10s"}
+		return diagnosis.Usage.New("--for", "cannot be negative").Say("use a duration such as 10s")
 	case o.Orders < 0 || o.Orders > demo.MaxOrders:
-		return &usageError{thing: "--orders", reason: "out of range", next: fmt.Sprintf("use 1 to %d", demo.MaxOrders)}
+		return diagnosis.Usage.New("--orders", "out of range").Say(fmt.Sprintf("use 1 to %d", demo.MaxOrders))
 	}
 	return nil
 }

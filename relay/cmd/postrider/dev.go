@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/dev"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -52,19 +53,19 @@ func devCommand(c *cli) *cobra.Command {
 func (c *cli) checkDev(cmd *cobra.Command, noRelay bool) error {
 	for _, name := range []string{"config", "set", "database-url", "listen"} {
 		if noRelay && cmd.Flags().Changed(name) {
-			return &usageError{thing: "--" + name, reason: "does not apply to --no-relay, which runs only the broker", next: "omit one of them"}
+			return diagnosis.Usage.New("--"+name, "does not apply to --no-relay, which runs only the broker").Say("omit one of them")
 		}
 	}
 	for _, entry := range c.config.set {
 		if strings.HasPrefix(entry, "database") {
-			return &usageError{thing: "--set", reason: "cannot choose the database of postrider dev", next: "use --database-url"}
+			return diagnosis.Usage.New("--set", "cannot choose the database of postrider dev").Say("use --database-url")
 		}
 	}
 	switch {
 	case c.config.bootstrapServers != "":
-		return &usageError{thing: "--bootstrap-servers", reason: "postrider dev publishes only to its own broker", next: "to choose its port, use --kafka-listen"}
+		return diagnosis.Usage.New("--bootstrap-servers", "postrider dev publishes only to its own broker").Say("to choose its port, use --kafka-listen")
 	case c.outbox.name != "":
-		return &usageError{thing: "--outbox", reason: "postrider dev does not take an outboxes list", next: "pass a file with the settings of one outbox"}
+		return diagnosis.Usage.New("--outbox", "postrider dev does not take an outboxes list").Say("pass a file with the settings of one outbox")
 	}
 	return nil
 }
@@ -107,7 +108,7 @@ func (c *cli) createDevTables(ctx context.Context, loaded *config.Loaded) error 
 	defer db.Close()
 	if !loaded.Table().Own {
 		if _, err := (schema.Layout{OutboxTable: loaded.Outbox.Table}).ApplyAudit(ctx, db, d); err != nil {
-			c.advise("warning: the optional audit table was not created: %s", printable(err.Error()))
+			c.advise(noAuditTable(err))
 		}
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
@@ -86,12 +87,12 @@ func (c *cli) confirmDev(ctx context.Context, f dev.Findings, yes bool) error {
 		printable(f.Reason), printable(f.Database), printable(f.Table), contents)
 	switch {
 	case f.Named && !isTerminal(c.in):
-		return &usageError{thing: "dev", reason: "this table may belong to a real relay, so only an answer at a terminal can confirm it",
-			next: "use a development database, or omit --database-url\nif this database is only for development, start postrider dev once at a terminal; this directory remembers the answer"}
+		return diagnosis.Usage.New("dev", "this table may belong to a real relay, so only an answer at a terminal can confirm it").
+			Say("use a development database, or omit --database-url\nif this database is only for development, start postrider dev once at a terminal; this directory remembers the answer")
 	case yes && !f.Named:
 		return nil
 	case !isTerminal(c.in):
-		return &usageError{thing: "dev", reason: "confirmation required, but stdin is not a terminal", next: "if this database is only for development, answer once with --yes; this directory remembers it"}
+		return diagnosis.Usage.New("dev", "confirmation required, but stdin is not a terminal").Say("if this database is only for development, answer once with --yes; this directory remembers it")
 	}
 	return c.confirm(ctx, "use this database for development")
 }

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
@@ -39,13 +39,13 @@ func doctorCommand(c *cli) *cobra.Command {
 
 func checkDoctorFlags(o doctor.Options) error {
 	if o.MaxAge < time.Second {
-		return &usageError{thing: "--max-age", reason: "must be at least 1s", next: "use a duration such as 5m"}
+		return diagnosis.Usage.New("--max-age", "must be at least 1s").Say("use a duration such as 5m")
 	}
 	for i, id := range o.Ignore {
 		if o.Ignore[i] = strings.ToLower(strings.TrimSpace(id)); !slices.Contains(doctor.IDs(), o.Ignore[i]) {
-			err := &usageError{thing: "--ignore", reason: "unknown finding id", next: "use an id from the report, such as order.hot-key"}
+			err := diagnosis.Usage.New("--ignore", "unknown finding id").Say("use an id from the report, such as order.hot-key")
 			if near := spelling.Nearest(id, doctor.IDs()); near != "" {
-				err.next = "did you mean " + near + "?"
+				err.Fix = diagnosis.Say("did you mean " + near + "?")
 			}
 			return err
 		}
@@ -85,7 +85,7 @@ func diagnose(ctx context.Context, cfg *store.Target, o doctor.Options) (*prefli
 	}
 	r, interrupted := doctor.Run(ctx, o)
 	if interrupted != nil {
-		r.Skip("interrupted before all checks had run", "*")
+		r.Skip(diagnosis.Say("interrupted before all checks had run"), "*")
 	}
 	return r, interrupted
 }
@@ -107,10 +107,10 @@ func drawDiagnosis(t *table, r *preflight.Report) {
 		drawFinding(t, f)
 	}
 	for _, n := range r.Remarks() {
-		t.row("note", n.ID+": "+n.Evidence)
+		t.row("note", n.ID+": "+n.Evidence.String())
 	}
 	for _, s := range r.Skipped {
-		t.row("skipped", s.ID+": "+s.Reason)
+		t.row("skipped", s.ID+": "+s.Reason.String())
 	}
 	warnings := ""
 	if n := len(r.Warnings()); n > 0 {
@@ -136,14 +136,14 @@ func drawFinding(t *table, f preflight.Finding) {
 		title = "warning: " + title
 	}
 	t.row(title)
-	t.row("  evidence", f.Evidence)
+	t.row("  evidence", f.Evidence.String())
 	label := "  fix"
-	if len(f.Fix) > 0 && advice.IsSQL(f.Fix[0]) { // the statement's line is copied whole
+	if len(f.Fix) > 0 && f.Fix[0].Begins(diagnosis.Statement) { // the statement's line is copied whole
 		t.row(label, "run this SQL:")
 		label = ""
 	}
 	for _, step := range f.Fix {
-		t.row(label, step)
+		t.row(label, step.String())
 		label = ""
 	}
 	t.row("")

@@ -42,7 +42,7 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 	// A dropped tenant's slot belongs to no outbox. It is reported with the first, or else among the problems.
 	for _, slot := range c.outbox.abandoned {
 		if len(diagnoses) == 0 {
-			errs = append(errs, withCode(exitFindings, errors.New(slot.Evidence)))
+			errs = append(errs, withCode(exitFindings, errors.New(slot.Reason)))
 		} else {
 			doctor.AddAbandonedSlot(diagnoses[0].Report, slot, o.Ignore)
 		}

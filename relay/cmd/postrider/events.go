@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -72,12 +73,12 @@ func (f *eventFlags) read(ids []string) (event.Filter, error) {
 	for _, word := range f.status {
 		state := event.State(strings.ToUpper(strings.TrimSpace(word)))
 		if !slices.Contains(ops.FilterStates, state) {
-			return out, &usageError{thing: "--status " + word, reason: "unknown state", next: "use " + ops.FilterStateNames}
+			return out, diagnosis.Usage.New("--status "+word, "unknown state").Say("use " + ops.FilterStateNames)
 		}
 		out.States = append(out.States, state)
 	}
 	if out.Limit < 1 {
-		return out, &usageError{thing: "--limit", reason: "must be at least 1"}
+		return out, diagnosis.Usage.New("--limit", "must be at least 1")
 	}
 	if out.Period.Since.Time.After(time.Now()) {
 		return out, errFutureSince
@@ -85,7 +86,7 @@ func (f *eventFlags) read(ids []string) (event.Filter, error) {
 	return out, nil
 }
 
-var errFutureSince = &usageError{thing: "--since", reason: "is in the future", next: "a time without a zone is in UTC"}
+var errFutureSince = diagnosis.Usage.New("--since", "is in the future").Say("a time without a zone is in UTC")
 
 // selective says whether anything narrows the choice.
 func (f *eventFlags) selective(ids []string) bool {
@@ -94,11 +95,13 @@ func (f *eventFlags) selective(ids []string) bool {
 
 // slowFilter turns a statement timeout into an error that names the index for the filter.
 func slowFilter(ctx context.Context, err error, store store.Outbox, filter event.Filter) error {
-	slow := event.AsSetup(tooSlow(err))
-	if slow == nil || event.AsSetup(err) != nil || ctx.Err() != nil {
+	slow := diagnosis.As(tooSlow(err))
+	if slow == nil || diagnosis.As(err) != nil || ctx.Err() != nil {
 		return err
 	}
-	slow.Fix = strings.TrimSpace(slow.Fix + "\n" + store.Queue().SQL().FilterAdvice(filter))
+	if index := store.Queue().SQL().FilterAdvice(filter); index != nil {
+		slow.Say("\n").Then(index)
+	}
 	slow.Err = nil // or onStore would replace the advice with its own
 	return slow
 }

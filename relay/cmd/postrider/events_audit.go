@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -21,7 +22,7 @@ func eventsAuditCommand(c *cli) *cobra.Command {
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 {
-				return &usageError{thing: "--limit", reason: "must be at least 1"}
+				return diagnosis.Usage.New("--limit", "must be at least 1")
 			}
 			return c.lookStore(cmd.Context(), func(cfg *store.Target, store store.Outbox) error {
 				entries, err := ops.AuditEntries(cmd.Context(), store, cfg.Table().Name, "", limit)

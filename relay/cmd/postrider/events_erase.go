@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/erase"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
@@ -55,13 +56,13 @@ func eventsEraseCommand(c *cli) *cobra.Command {
 func checkErasure(cmd *cobra.Command, o erase.Options) error {
 	switch all, _ := cmd.Flags().GetBool("all-outboxes"); {
 	case o.Key == "":
-		return &usageError{thing: "--key", reason: "is required", next: "pass the key that postrider events list shows"}
+		return diagnosis.Usage.New("--key", "is required").Say("pass the key that ").Run("postrider events list").Say(" shows")
 	case strings.TrimSpace(o.Audit.Reason) == "":
-		return &usageError{thing: "--reason", reason: "is required", next: "say why, such as with the number of the request; the text is stored in the audit table"}
+		return diagnosis.Usage.New("--reason", "is required").Say("say why, such as with the number of the request; the text is stored in the audit table")
 	case o.AggregateType == "" && cmd.Flags().Changed("aggregate-type"):
-		return &usageError{thing: "--aggregate-type", reason: "is empty"}
+		return diagnosis.Usage.New("--aggregate-type", "is empty")
 	case all && len(o.Archives) > 0:
-		return &usageError{thing: "--archive", reason: "applies to one outbox", next: "use --outbox NAME instead of --all-outboxes"}
+		return diagnosis.Usage.New("--archive", "applies to one outbox").Say("use --outbox NAME instead of --all-outboxes")
 	}
 	for _, path := range o.Archives {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
@@ -83,14 +84,14 @@ func (c *cli) erase(ctx context.Context, cfg *store.Target, outbox store.Outbox,
 		return slowFilter(ctx, err, outbox, event.Filter{Key: o.Key})
 	}
 	for i := range res.Kafka {
-		res.Kafka[i].Detail = c.suggest(res.Kafka[i].Detail)
+		res.Kafka[i].Detail = diagnosis.Say(c.suggest(res.Kafka[i].Detail))
 	}
 	printErr := c.print(res, func(t *table) { drawErasure(t, res) })
 	if err == nil && res.Left > 0 {
-		left := &event.SetupError{Kind: event.SetupConflict, Thing: "events erase", Reason: "incomplete, because of the rows and files that are listed as remaining",
-			Fix: "resolve them, and repeat the command"}
+		left := diagnosis.Conflict.New("events erase", "incomplete, because of the rows and files that are listed as remaining").
+			Say("resolve them, and repeat the command")
 		if res.Unsettled {
-			left.Fix = "let a relay send the unsent events, or give up dead and scheduled ones: postrider events discard EVENT_ID --reason TEXT\nthen repeat the command"
+			left.Fix = diagnosis.Say("let a relay send the unsent events, or give up dead and scheduled ones: ").Run("postrider events discard EVENT_ID --reason TEXT").Say("\nthen repeat the command")
 		}
 		err = left
 	}
@@ -125,7 +126,7 @@ func drawErasure(t *table, r *erase.Result) {
 		t.row("remaining", fmt.Sprintf("and %d more", more))
 	}
 	for _, copies := range r.Kafka {
-		t.row("topic", copies.Topic, copies.Detail)
+		t.row("topic", copies.Topic, copies.Detail.String())
 	}
 	t.row("not erased: Kafka's records, including retries and dead letters; consumers' databases; backups")
 }

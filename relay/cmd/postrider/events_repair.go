@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -43,7 +44,7 @@ func eventsDiscardCommand(c *cli) *cobra.Command {
 		Example: "  postrider events discard 0198c0de-0000-7000-8000-000000000001 --reason 'order was a test'",
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flag("reason").Value.String() == "" {
-				return &usageError{thing: "--reason", reason: "is required", next: "say why the events are discarded; the text is stored in last_error"}
+				return diagnosis.Usage.New("--reason", "is required").Say("say why the events are discarded; the text is stored in last_error")
 			}
 			return nil
 		},
@@ -78,11 +79,11 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
 		if !flags.selective(ids) {
-			return &usageError{thing: commandName(cmd), reason: "no events selected", next: "pass event ids or a filter such as " + cmp.Or(verb.example, "--status DEAD")}
+			return diagnosis.Usage.New(commandName(cmd), "no events selected").Then(diagnosis.Say("pass event ids or a filter such as " + cmp.Or(verb.example, "--status DEAD")))
 		}
 		if all, _ := cmd.Flags().GetBool("all-outboxes"); all && len(ids) > 0 {
-			return &usageError{thing: "--all-outboxes", reason: "cannot be combined with event ids, which may name other events in other outboxes",
-				next: "use --outbox NAME; postrider trace EVENT_ID --all-outboxes finds it"}
+			return diagnosis.Usage.New("--all-outboxes", "cannot be combined with event ids, which may name other events in other outboxes").
+				Say("use --outbox NAME; ").Run("postrider trace EVENT_ID --all-outboxes").Say(" finds it")
 		}
 		filter, err := flags.read(ids)
 		if err != nil {
@@ -104,7 +105,7 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 			c.warnStatusCollisions(cfg.Table().States, filter.States)
 			options.Logger, options.Audit.Table, options.Router = c.logger(&cfg.Config), cfg.Table().Name, new(cfg.Router())
 			if options.ToTopic == "NAME" && ops.FindTopic(cmd.Context(), cfg, options.ToTopic) != nil { // A remedy was pasted as it is.
-				return &usageError{thing: "--to-topic", reason: "NAME is a placeholder, and no such topic was found", next: "replace NAME with the topic's name"}
+				return diagnosis.Usage.New("--to-topic", "NAME is a placeholder, and no such topic was found").Say("replace NAME with the topic's name")
 			}
 			if missing := ops.TopicWarning(cmd.Context(), cfg, options.ToTopic); missing != "" {
 				options.Warn(missing)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention/capacity"
@@ -35,13 +36,13 @@ func eventsReplayCommand(c *cli) *cobra.Command {
 			"  postrider events replay --since 2026-03-01T12:00Z --until 2026-03-01T14:00Z --rate 500/s --reason 'topic was recreated'",
 		PreRunE: func(*cobra.Command, []string) (err error) {
 			if options.Wait <= 0 {
-				return &usageError{thing: "--wait", reason: "must be positive", next: "use a duration such as 5m"}
+				return diagnosis.Usage.New("--wait", "must be positive").Say("use a duration such as 5m")
 			}
 			if rate == "" {
 				return nil
 			}
 			if options.Rate, err = capacity.ParseRate(rate); err != nil || options.Rate <= 0 {
-				return &usageError{thing: "--rate", reason: "is not a positive rate", next: "use a rate such as 500/s"}
+				return diagnosis.Usage.New("--rate", "is not a positive rate").Say("use a rate such as 500/s")
 			}
 			return nil
 		},

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/spelling"
@@ -23,12 +23,12 @@ import (
 const (
 	exitDone        = 0
 	exitFailed      = 1
-	exitUsage       = int(event.SetupUsage)
+	exitUsage       = int(diagnosis.Usage)
 	exitFindings    = 3
-	exitNotFound    = int(event.SetupNotFound)
-	exitConflict    = int(event.SetupConflict)
-	exitUnreachable = int(event.SetupUnreachable)
-	exitPermission  = int(event.SetupPermission)
+	exitNotFound    = int(diagnosis.NotFound)
+	exitConflict    = int(diagnosis.Conflict)
+	exitUnreachable = int(diagnosis.Unreachable)
+	exitPermission  = int(diagnosis.Permission)
 )
 
 // exitMeanings is the source of both the help text and the reference page.
@@ -69,17 +69,6 @@ func (e *codeError) Unwrap() error { return e.err }
 // withCode gives err an exit code; a nil err ends with the code silently.
 func withCode(code int, err error) error { return &codeError{code: code, err: err} }
 
-// usageError is a command line that cannot be carried out.
-type usageError struct{ thing, reason, next string }
-
-func (e *usageError) Error() string {
-	s := e.thing + ": " + e.reason
-	if e.next != "" {
-		s += "; " + e.next
-	}
-	return s
-}
-
 // timeoutError is the cause of a context that --timeout ended.
 type timeoutError struct{ limit time.Duration }
 
@@ -110,47 +99,32 @@ func report(w io.Writer, err error, in advice.Invocation) int {
 	return code
 }
 
-const (
-	remedyIndent = "  "
-	usagePrefix  = "usage: "
-)
+const remedyIndent = "  "
 
 // remedyLayouts returns a pair for each error in err's tree that has remedies: its message, and the same with one
 // remedy per line. Replacing text keeps the context that wrapping errors have added.
 func remedyLayouts(err error, in advice.Invocation) (pairs []string) {
-	var cause, remedies string
-	var wrapped []error
+	var cause string
+	var remedies diagnosis.Text
+	wrapped := diagnosis.Wrapped(err)
 	switch e := err.(type) { //nolint:errorlint // visits every error of the tree itself
-	case *usageError:
-		cause, remedies = e.thing+": "+e.reason, e.next
-	case *event.SetupError:
-		bare := *e
-		bare.Fix = ""
-		cause, remedies, wrapped = bare.Error(), e.Fix, []error{e.Err}
+	case *diagnosis.Diagnosis:
+		if diagnosis.As(e) == e {
+			cause, remedies = e.Cause(), e.Fix
+		}
 	case *timeoutError:
-		cause, remedies = e.Error(), "raise --timeout\ncheck that the database and Kafka are responding"
+		cause, remedies = e.Error(), diagnosis.Say("raise --timeout\ncheck that the database and Kafka are responding")
 	case config.Problem:
-		remedies, e.Next = e.Next, ""
-		cause = e.Error()
+		cause, remedies = e.Cause(), e.Fix
 	case *outboxError:
 		in.Outbox, wrapped = e.outbox, []error{e.err}
 	case config.Problems:
 		for _, p := range e {
 			wrapped = append(wrapped, p)
 		}
-	case interface{ Unwrap() error }:
-		wrapped = []error{e.Unwrap()}
-	case interface{ Unwrap() []error }:
-		wrapped = e.Unwrap()
 	}
-	if remedies != "" {
-		for _, step := range advice.Steps(remedies) {
-			if !strings.HasPrefix(step, usagePrefix) {
-				step = in.Complete(step)
-			}
-			cause += "\n" + remedyIndent + step
-		}
-		pairs = []string{err.Error(), cause}
+	if remedies != nil {
+		pairs = []string{err.Error(), cause + indented(in.Complete(remedies))}
 	}
 	for _, inner := range wrapped {
 		pairs = append(pairs, remedyLayouts(inner, in)...)
@@ -158,16 +132,23 @@ func remedyLayouts(err error, in advice.Invocation) (pairs []string) {
 	return pairs
 }
 
+// indented puts each remedy on a new line.
+func indented(remedies diagnosis.Text) (lines string) {
+	for _, line := range advice.Lines(remedies) {
+		lines += "\n" + remedyIndent + line.String()
+	}
+	return lines
+}
+
 // exitCode finds the code of the innermost error that states one.
 func exitCode(err error) int {
 	var coded *codeError
-	var usage *usageError
 	var problems config.Problems
-	setup := event.AsSetup(err)
+	setup := diagnosis.As(err)
 	switch {
 	case errors.As(err, &coded):
 		return coded.code
-	case errors.As(err, &usage), errors.As(err, &problems):
+	case errors.As(err, &problems):
 		return exitUsage
 	case setup != nil && setup.Kind > 0:
 		return int(setup.Kind)
@@ -185,7 +166,7 @@ var errSignal = errors.New("stopped by a signal")
 // context, a signal before what came of it.
 func because(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
-	if err == nil || cause == nil || errors.Is(err, cause) || event.AsSetup(err) != nil {
+	if err == nil || cause == nil || errors.Is(err, cause) || diagnosis.As(err) != nil {
 		return err
 	}
 	var limit *timeoutError
@@ -210,17 +191,17 @@ func flagError(cmd *cobra.Command, err error) error {
 		if near := nearestFlag(cmd, name); near != "" {
 			next = "did you mean --" + near + "?"
 		}
-		return &usageError{thing: dashed(name), reason: "unknown flag", next: next}
+		return diagnosis.Usage.New(dashed(name), "unknown flag").Say(next)
 	case errors.As(err, &invalid):
-		return &usageError{thing: "--" + invalid.GetFlag().Name, reason: "not a " + kindOf(invalid.GetFlag()), next: next}
+		return diagnosis.Usage.New("--"+invalid.GetFlag().Name, "not a "+kindOf(invalid.GetFlag())).Say(next)
 	case errors.As(err, &needs):
-		return &usageError{thing: "--" + needs.GetFlag().Name, reason: "needs a value", next: next}
+		return diagnosis.Usage.New("--"+needs.GetFlag().Name, "needs a value").Say(next)
 	default:
 		thing := flagName.FindString(err.Error())
 		if thing == "" {
 			thing = "flags"
 		}
-		return &usageError{thing: thing, reason: "invalid flag syntax", next: next}
+		return diagnosis.Usage.New(thing, "invalid flag syntax").Say(next)
 	}
 }
 
@@ -271,12 +252,12 @@ func args(check cobra.PositionalArgs) cobra.PositionalArgs {
 		if check(cmd, args) == nil {
 			return nil
 		}
-		err := &usageError{thing: commandName(cmd), reason: "invalid arguments", next: usagePrefix + cmd.UseLine()}
+		err := diagnosis.Usage.New(commandName(cmd), "invalid arguments").Say("usage: " + cmd.UseLine())
 		switch {
 		case len(args) == 0:
-			err.reason = "needs an argument"
+			err.Reason = "needs an argument"
 		case !strings.ContainsAny(cmd.Use, " "):
-			err.reason = "takes no arguments"
+			err.Reason = "takes no arguments"
 		}
 		return err
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -17,9 +17,9 @@ func TestReport_PutsEachRemedyOnItsOwnLine(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	report(&out, errors.Join(
-		fmt.Errorf("open: %w", &event.SetupError{Thing: "table t", Reason: "does not exist", Fix: "run: BEGIN; CREATE TABLE t\nor set outbox.table"}),
-		config.Problems{{Key: "a", Reason: "unknown key", Next: "did you mean b?"}, {Key: "c", Reason: "is empty"}},
-		&usageError{thing: "--limit", reason: "is too small", next: "raise it"},
+		fmt.Errorf("open: %w", &diagnosis.Diagnosis{Thing: "table t", Reason: "does not exist", Fix: diagnosis.Say("run: ").SQL("BEGIN; CREATE TABLE t").Say("\nor set outbox.table")}),
+		config.Problems{config.ProblemAt(config.Origin{}, "a", "unknown key", diagnosis.Say("did you mean b?")), config.ProblemAt(config.Origin{}, "c", "is empty", nil)},
+		&diagnosis.Diagnosis{Kind: diagnosis.Usage, Thing: "--limit", Reason: "is too small", Fix: diagnosis.Say("raise it")},
 		errors.New("plain; unchanged"),
 	), advice.Invocation{})
 	require.Equal(t, `postrider: open: table t: does not exist

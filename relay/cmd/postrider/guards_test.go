@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
@@ -85,7 +86,7 @@ func TestDryRunNamesRulesThatMatchNothing(t *testing.T) {
 		`no previewed event matches protect.rules for ["PAID" "Refunded" "Sent"]; check the spelling`,
 		`protect.rules[0]: no previewed event has the fields ["pasword"]; check the spelling`,
 		`protect.rules[2]: no previewed event has the fields ["totl"]; check the spelling`,
-	}, r.Notes[len(r.Notes)-3:])
+	}, diagnosis.Strings(r.Notes)[len(r.Notes)-3:])
 }
 
 func TestStatusDoesNotWaitForASilentKafka(t *testing.T) {

@@ -15,7 +15,6 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/pgerror"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -71,15 +70,15 @@ func inboxPruneCommand(c *cli) *cobra.Command {
 func (p *inboxPrune) check() error {
 	switch {
 	case p.group == "":
-		return &usageError{thing: "--group", reason: "is required", next: "pass the consumer group"}
+		return diagnosis.Usage.New("--group", "is required").Say("pass the consumer group")
 	case p.options.OlderThan < inbox.MinAge:
-		return &usageError{thing: "--older-than", reason: fmt.Sprintf("must be at least %s", inbox.MinAge), next: "use a duration such as 30d"}
+		return diagnosis.Usage.New("--older-than", fmt.Sprintf("must be at least %s", inbox.MinAge)).Say("use a duration such as 30d")
 	case p.options.LongestReplay < 0:
-		return &usageError{thing: "--replay", reason: "cannot be negative"}
+		return diagnosis.Usage.New("--replay", "cannot be negative")
 	case p.options.Batch < 1:
-		return &usageError{thing: "--batch", reason: "must be at least 1"}
+		return diagnosis.Usage.New("--batch", "must be at least 1")
 	case p.options.Limit < 0:
-		return &usageError{thing: "--limit", reason: "cannot be negative"}
+		return diagnosis.Usage.New("--limit", "cannot be negative")
 	}
 	return nil
 }
@@ -103,7 +102,7 @@ func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 	defer db.Close()
 	box := inbox.New(d, p.group, inbox.Options{})
 	if err := box.Err(); err != nil {
-		return &usageError{thing: "--group", reason: err.Error()}
+		return diagnosis.Usage.New("--group", err.Error())
 	}
 	if err := box.Check(ctx, db); err != nil {
 		return because(ctx, unusable(err))
@@ -149,8 +148,8 @@ func (p *inboxPrune) confirm(ctx context.Context, c *cli, box *inbox.Inbox, db *
 func pruneFailure(ctx context.Context, err error) error {
 	if found, ok := errors.AsType[*diagnosis.Diagnosis](err); ok && found.ID == diagnosis.TableCascade {
 		text, _ := diagnosis.Split(err)
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "inbox", Reason: text, Err: err,
-			Fix: "to keep those rows, declare the foreign key ON DELETE SET NULL\nto delete them too, add --allow-cascade"}
+		return diagnosis.Conflict.New("inbox", text).Wrap(err).
+			Say("to keep those rows, declare the foreign key ON DELETE SET NULL\nto delete them too, add --allow-cascade")
 	}
 	return because(ctx, err)
 }
@@ -158,9 +157,9 @@ func pruneFailure(ctx context.Context, err error) error {
 // unusable says what to do about the inbox's tables.
 func unusable(err error) error {
 	cause, _ := diagnosis.Split(err) // The library's advice is for Go callers.
-	e := &event.SetupError{Kind: event.SetupNotFound, Thing: "inbox", Reason: cause, Fix: "run postrider schema apply --only inbox", Err: err}
+	e := diagnosis.NotFound.New("inbox", cause).Wrap(err).Say("run ").Run("postrider schema apply --only inbox")
 	if strings.Contains(cause, "denied") || pgerror.Of(err).Code == "42501" { // These are the server's words, which PostgreSQL may translate.
-		e.Kind, e.Fix = event.SetupPermission, "grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables"
+		e.Kind, e.Fix = diagnosis.Permission, diagnosis.Say("grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables")
 	}
 	return e
 }
@@ -171,10 +170,10 @@ func (p *inboxPrune) findTopics(_ context.Context, g *openGroup) error {
 	topics, unseen := g.Topics()
 	switch p.topics = topics; {
 	case len(unseen) > 0:
-		return &event.SetupError{Kind: event.SetupNotFound, Thing: "topic " + unseen[0], Reason: "is deleted, or this user may not describe it", Fix: fix}
+		return diagnosis.NotFound.New("topic "+unseen[0], "is deleted, or this user may not describe it").Say(fix)
 	case len(topics) == 0:
-		return &event.SetupError{Kind: event.SetupNotFound, Thing: "group " + p.group, Reason: "has no positions in this database",
-			Fix: "set database.url to the consumer's database\nif the consumer keeps none, " + fix}
+		return diagnosis.NotFound.New("group "+p.group, "has no positions in this database").
+			Say("set database.url to the consumer's database\nif the consumer keeps none, " + fix)
 	}
 	return nil
 }
@@ -189,13 +188,13 @@ func (p *inboxPrune) compare(ctx context.Context, c *cli) error {
 		defer client.Close()
 		p.options.TopicRetention, err = consumer.TopicRetention(ctx, client, p.topics...)
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
-			return &event.SetupError{Kind: event.SetupNotFound, Thing: "--topics", Reason: err.Error(), Fix: "pass the topics that the group reads", Err: err}
+			return diagnosis.NotFound.New("--topics", err.Error()).Wrap(err).Say("pass the topics that the group reads")
 		}
 		if err != nil {
 			return because(ctx, err)
 		}
 		if err := inbox.CheckRetention(p.options.OlderThan, p.options.TopicRetention, p.options.LongestReplay); err != nil {
-			return &usageError{thing: "--older-than", reason: err.Error() + " (topics: " + strings.Join(p.topics, ", ") + ")"}
+			return diagnosis.Usage.New("--older-than", err.Error()+" (topics: "+strings.Join(p.topics, ", ")+")")
 		}
 		return nil
 	})

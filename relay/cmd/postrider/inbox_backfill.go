@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -81,7 +82,7 @@ func (b *inboxBackfill) open(ctx context.Context, c *cli) error {
 // loadOutboxes returns the configuration whose cluster the group reads.
 func (b *inboxBackfill) loadOutboxes(ctx context.Context, c *cli) (*config.Config, error) {
 	if c.outbox.topLevel = false; b.allOutboxes && c.outbox.name != "" {
-		return nil, &usageError{thing: "--all-outboxes", reason: "conflicts with --outbox", next: "remove one of them"}
+		return nil, diagnosis.Usage.New("--all-outboxes", "conflicts with --outbox").Say("remove one of them")
 	}
 	loaded, err := c.loadAll(needDatabase, needKafka)
 	if err != nil {
@@ -108,7 +109,7 @@ func (b *inboxBackfill) loadOutboxes(ctx context.Context, c *cli) (*config.Confi
 		case o.Kafka[servers].Reveal() == loaded.Kafka[servers].Reveal():
 			b.job.Others = append(b.job.Others, c.target(&o.Config))
 		case b.allOutboxes:
-			return nil, &usageError{thing: "--all-outboxes", reason: "the outboxes publish to different clusters", next: "use a configuration with those of the group's cluster"}
+			return nil, diagnosis.Usage.New("--all-outboxes", "the outboxes publish to different clusters").Say("use a configuration with those of the group's cluster")
 		}
 	}
 	return &loaded.Config, nil
@@ -234,8 +235,8 @@ func (d *backfilled) print(c *cli) error {
 	case d.DryRun:
 		c.talk("would fill these gaps")
 	case d.Parked > 0:
-		c.advise("filled these gaps, but %s failed or had to follow one that did; see postrider deadletters list --group %s",
-			number(int(d.Parked), "event"), printable(shellquote.Word(d.Group)))
+		c.advise(diagnosis.Say("filled these gaps, but " + number(int(d.Parked), "event") + " failed or had to follow one that did; see ").
+			Run("postrider deadletters list --group " + printable(shellquote.Word(d.Group))))
 		return cmp.Or(err, withCode(exitFindings, nil))
 	default:
 		c.talk("filled these gaps: %s applied; the group now goes on in its topics", number(int(d.Applied), "event"))

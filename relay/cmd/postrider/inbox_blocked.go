@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -35,7 +35,7 @@ func (f *blockedFlags) register(cmd *cobra.Command, keyUsage string) {
 
 func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*store.Target, *blocked.Group, []blocked.Key) error) error {
 	if f.group == "" {
-		return &usageError{thing: "--group", reason: "is required", next: "pass the consumer group"}
+		return diagnosis.Usage.New("--group", "is required").Say("pass the consumer group")
 	}
 	loaded, err := c.load(needDatabase, needKafka)
 	if err != nil {
@@ -95,16 +95,16 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 					c.talk("cannot tell whether this key waits: %s of the group wait without being listed; see the consumer's log", number(f.unlisted, "key"))
 				} else if len(keys) == 0 {
 					c.talk("no blocked keys of group %s in this database", printable(f.group))
-					c.advise("%s", blocked.OtherClients)
+					c.advise(blocked.OtherClients)
 				} else if len(keys[0].Events) > 0 {
 					if blocked.Count(keys, blocked.Lost) > 0 {
-						c.advise("a release takes lost events from their closed dead letters or their topic, and gives up only those that Kafka no longer has; --dry-run names them")
+						c.talk("a release takes lost events from their closed dead letters or their topic, and gives up only those that Kafka no longer has; --dry-run names them")
 					}
 					key := "KEY"
 					if f.key != "" {
 						key = shellquote.Word(f.key)
 					}
-					c.advise("fix the cause, then free a key with: postrider inbox release --group GROUP --key %s --reason TEXT", key)
+					c.advise(diagnosis.Say("fix the cause, then free a key with: ").Run("postrider inbox release --group GROUP --key " + key + " --reason TEXT"))
 				}
 				return err
 			})
@@ -176,9 +176,9 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case r.key == "":
-				return &usageError{thing: "--key", reason: "is required", next: "pass a key from postrider inbox blocked --group GROUP"}
+				return diagnosis.Usage.New("--key", "is required").Say("pass a key from ").Run("postrider inbox blocked --group GROUP")
 			case r.audit.Reason == "":
-				return &usageError{thing: "--reason", reason: "is required", next: "say why the key is released"}
+				return diagnosis.Usage.New("--reason", "is required").Say("say why the key is released")
 			}
 			return c.withBlocked(cmd.Context(), &r.blockedFlags, func(cfg *store.Target, g *blocked.Group, keys []blocked.Key) error {
 				return r.run(cmd.Context(), c, cfg, g, keys)
@@ -195,8 +195,8 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 
 func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *store.Target, g *blocked.Group, keys []blocked.Key) (err error) {
 	if len(keys) == 0 {
-		return &event.SetupError{Kind: event.SetupNotFound, Thing: "key " + r.key, Reason: "is not blocked by a dead or lost event of group " + r.group,
-			Fix: "see postrider inbox blocked --group GROUP\n" + blocked.OtherClients}
+		return diagnosis.NotFound.New("key "+r.key, "is not blocked by a dead or lost event of group "+r.group).
+			Say("see ").Run("postrider inbox blocked --group GROUP").Say("\n").Then(blocked.OtherClients)
 	}
 	if err := g.Locate(ctx, keys); err != nil {
 		return err

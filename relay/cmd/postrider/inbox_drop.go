@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/copies"
 )
@@ -53,8 +53,8 @@ func (g *openGroup) drop(ctx context.Context) error {
 		names = append(names, t.Name)
 	}
 	if dead := ops.FindDeadLetterTopic(ctx, g.target.Cluster, g.group); open > 0 && !slices.Contains(names, dead) {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + g.group, Reason: "has open dead letters in " + dead + ", which has others' records too",
-			Fix: "discard them first; see postrider deadletters list --group " + shellquote.Word(g.group)}
+		return diagnosis.Conflict.New("group "+g.group, "has open dead letters in "+dead+", which has others' records too").
+			Say("discard them first; see ").Run("postrider deadletters list --group " + shellquote.Word(g.group))
 	}
 	what := fmt.Sprintf("group %s, with %s and %s", g.group, number(int(rows), "inbox row"), number(open, "open dead letter"))
 	if exists {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops/forget"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 )
@@ -34,7 +34,7 @@ func planForgetting(ctx context.Context, g *openGroup, spans []positions.Span, s
 	}
 	for _, name := range types {
 		if !f.job.Seen[name] {
-			return nil, &event.SetupError{Kind: event.SetupNotFound, Thing: "--type", Reason: "no record from then on has the type " + name, Fix: "correct --type or --to"}
+			return nil, diagnosis.NotFound.New("--type", "no record from then on has the type "+name).Say("correct --type or --to")
 		}
 	}
 	if n := f.job.Earlier; n > 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -47,7 +48,7 @@ type openGroup struct {
 
 func (c *cli) withGroup(ctx context.Context, f *groupFlags, do func(context.Context, *openGroup) error) error {
 	if f.group == "" {
-		return &usageError{thing: "--group", reason: "is required", next: "pass the consumer group"}
+		return diagnosis.Usage.New("--group", "is required").Say("pass the consumer group")
 	}
 	loaded, err := c.load(needDatabase, needKafka)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/copies"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
@@ -32,7 +32,7 @@ func inboxRenameCommand(c *cli) *cobra.Command {
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !groupName.MatchString(to) || to == f.group {
-				return &usageError{thing: "--to", reason: "needs a new name", next: "use up to 242 letters, digits, '.', '_' and '-', because topics are named after it"}
+				return diagnosis.Usage.New("--to", "needs a new name").Say("use up to 242 letters, digits, '.', '_' and '-', because topics are named after it")
 			}
 			return because(cmd.Context(), c.withGroup(cmd.Context(), &f, func(ctx context.Context, g *openGroup) error { return g.rename(ctx, to) }))
 		},
@@ -110,16 +110,16 @@ func (g *openGroup) requireUnused(ctx context.Context, next *positions.Group, to
 		taken = taken || t.Unread
 	}
 	if taken || next.HasOffsets() {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + to, Reason: "is in use: it has inbox rows, offsets or replays",
-			Fix: "choose another name\nif a consumer has already run under it on this database, it has applied events twice; see docs/operate/recipes.md#rebuilding-a-projection"}
+		return diagnosis.Conflict.New("group "+to, "is in use: it has inbox rows, offsets or replays").
+			Say("choose another name\nif a consumer has already run under it on this database, it has applied events twice; see docs/operate/recipes.md#rebuilding-a-projection")
 	}
 	return cmp.Or(err, next.RequireStopped(ctx))
 }
 
 // requireNothingPending refuses to strand events in topics that the new name does not read. It returns those topics.
 func (g *openGroup) requireNothingPending(ctx context.Context, parked int64) (own []string, err error) {
-	pending := &event.SetupError{Kind: event.SetupConflict, Thing: "group " + g.group,
-		Fix: "replay or discard the dead letters, and let a consumer with the old name finish that; see postrider inbox blocked --group " + shellquote.Word(g.group)}
+	pending := &diagnosis.Diagnosis{Kind: diagnosis.Conflict, Thing: "group " + g.group,
+		Fix: diagnosis.Say("replay or discard the dead letters, and let a consumer with the old name finish that; see ").Run("postrider inbox blocked --group " + shellquote.Word(g.group))}
 	open, err := g.openLetters(ctx)
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func (g *openGroup) requireNothingPending(ctx context.Context, parked int64) (ow
 	topics, err := copies.Find(ctx, g.client, g.group)
 	for _, t := range topics {
 		if own = append(own, t.Name); t.Unread {
-			pending.Reason, pending.Fix = "has unread records in "+t.Name, "run a consumer with the old name until it has read them"
+			pending.Reason, pending.Fix = "has unread records in "+t.Name, diagnosis.Say("run a consumer with the old name until it has read them")
 			return nil, pending
 		}
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 )
@@ -141,20 +141,20 @@ func (g *openGroup) requireNoDeadLetters(ctx context.Context) error {
 		return err
 	} else if open > 0 {
 		return g.wouldBeOvertaken(number(open, "open dead letter"),
-			"discard them, or replay them while a consumer with the other database runs; see postrider deadletters list --group "+shellquote.Word(g.group))
+			diagnosis.Say("discard them, or replay them while a consumer with the other database runs; see ").Run("postrider deadletters list --group "+shellquote.Word(g.group)))
 	}
 	// A replay closes its letter before any consumer has read it.
 	keys, err := (&blocked.Group{Name: g.group, Cluster: g.target.Cluster}).List(ctx, "")
 	if keys = slices.DeleteFunc(keys, func(k blocked.Key) bool { return !k.AwaitsHandler() }); err != nil || len(keys) == 0 {
 		return err
 	}
-	return g.wouldBeOvertaken("unread replays or retries for "+number(len(keys), "key"), "let a consumer with the other database apply them")
+	return g.wouldBeOvertaken("unread replays or retries for "+number(len(keys), "key"), diagnosis.Say("let a consumer with the other database apply them"))
 }
 
-func (g *openGroup) wouldBeOvertaken(events, remedy string) error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + g.group,
-		Reason: "has " + events + ", which later events would overtake in this database",
-		Fix:    remedy + "\nor read the topics again from before those events, with postrider inbox rewind"}
+func (g *openGroup) wouldBeOvertaken(events string, remedy diagnosis.Text) error {
+	return diagnosis.Conflict.New("group "+g.group,
+		"has "+events+", which later events would overtake in this database").
+		Then(remedy.Say("\nor read the topics again from before those events, with ").Run("postrider inbox rewind"))
 }
 
 func (g *openGroup) printResumed(gaps []positions.Gap, offsets []positions.Offset, discards, replays []string, draw func(*table)) error {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
@@ -39,7 +39,7 @@ func (g *openGroup) repeatDiscards(ctx context.Context, discards []deadletters.D
 	}
 	inbox := g.inbox()
 	ids, err := inbox.Undone(ctx, discards)
-	if setup := event.AsSetup(err); setup != nil && setup.Kind == event.SetupNotFound { // The consumer has another kind of inbox.
+	if setup := diagnosis.As(err); setup != nil && setup.Kind == diagnosis.NotFound { // The consumer has another kind of inbox.
 		g.c.talk("warning: discards are not repeated, because %s is missing", setup.Thing)
 		return []string{}, nil
 	} else if err != nil {
@@ -61,7 +61,7 @@ func (g *openGroup) keepDiscards(ctx context.Context) error {
 // nothing, so neither inbox blocked nor inbox release finds them.
 func (g *openGroup) repeatKeylessReplays(ctx context.Context) ([]string, error) {
 	parked, err := g.inbox().ParkedWithoutKey(ctx)
-	if setup := event.AsSetup(err); setup != nil && setup.Kind == event.SetupNotFound || err == nil && len(parked) == 0 {
+	if setup := diagnosis.As(err); setup != nil && setup.Kind == diagnosis.NotFound || err == nil && len(parked) == 0 {
 		return []string{}, nil
 	} else if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -42,7 +43,7 @@ func inboxRewindCommand(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			} else if len(r.types) > 0 && !r.forget {
-				return &usageError{thing: "--type", reason: "needs --forget"}
+				return diagnosis.Usage.New("--type", "needs --forget")
 			}
 			return because(cmd.Context(), c.withGroup(cmd.Context(), &r.groupFlags, func(ctx context.Context, g *openGroup) error { return r.run(ctx, g, to) }))
 		},
@@ -64,7 +65,7 @@ func (r *inboxRewind) time() (time.Time, error) {
 	err := bound.Set(r.to)
 	at := bound.At(time.Now())
 	if err != nil || at.IsZero() || at.After(time.Now()) {
-		return at, &usageError{thing: "--to", reason: "needs a past time", next: "pass a time such as 2027-01-04T05:30:00Z, an age such as 6h, or oldest"}
+		return at, diagnosis.Usage.New("--to", "needs a past time").Say("pass a time such as 2027-01-04T05:30:00Z, an age such as 6h, or oldest")
 	}
 	return at, nil
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 )
 
@@ -36,11 +36,11 @@ func inboxSkipCommand(c *cli) *cobra.Command {
 			id, place := strings.Join(ids, ""), recordPlace.FindStringSubmatch(past)
 			switch {
 			case (id == "") == (past == ""):
-				return &usageError{thing: "inbox skip", reason: "needs either an event id or --past", next: "find both with postrider inbox blocked --group GROUP"}
+				return diagnosis.Usage.New("inbox skip", "needs either an event id or --past").Say("find both with ").Run("postrider inbox blocked --group GROUP")
 			case past != "" && place == nil:
-				return &usageError{thing: "--past", reason: "expects TOPIC:PARTITION:OFFSET", next: "pass a record such as Order-events:0:42"}
+				return diagnosis.Usage.New("--past", "expects TOPIC:PARTITION:OFFSET").Say("pass a record such as Order-events:0:42")
 			case !utf8.ValidString(id) || utf8.RuneCountInString(id) > maxEventID:
-				return &usageError{thing: "EVENT_ID", reason: "must be text of at most 255 characters", next: "skip its record with --past"}
+				return diagnosis.Usage.New("EVENT_ID", "must be text of at most 255 characters").Say("skip its record with --past")
 			}
 			return because(cmd.Context(), c.withGroup(cmd.Context(), &f, func(ctx context.Context, g *openGroup) error {
 				if id != "" {
@@ -86,7 +86,7 @@ func (g *openGroup) skipEvent(ctx context.Context, id string) error {
 	if err == nil && !skipped {
 		var skips inboxtable.Skips
 		if skips, err = g.inbox().Skips(ctx); err == nil && !skips.Has(identity) {
-			err = &event.SetupError{Kind: event.SetupConflict, Thing: "event " + id, Reason: "has already been applied or discarded by group " + g.group}
+			err = diagnosis.Conflict.New("event "+id, "has already been applied or discarded by group "+g.group)
 		}
 	}
 	if err != nil {
@@ -102,16 +102,16 @@ func (g *openGroup) skipEvent(ctx context.Context, id string) error {
 }
 
 func (g *openGroup) notInDatabase() error {
-	return &event.SetupError{Kind: event.SetupNotFound, Thing: "group " + g.group, Reason: "has no rows in this database",
-		Fix: "check --group, and set database.url to the consumer's database"}
+	return diagnosis.NotFound.New("group "+g.group, "has no rows in this database").
+		Say("check --group, and set database.url to the consumer's database")
 }
 
 // requireNoLetter refuses what would leave a dead letter open for an event that can no longer be applied.
 func (g *openGroup) requireNoLetter(ctx context.Context, id string) error {
 	open, err := g.openLetters(ctx, id)
 	if open > 0 {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "event " + id, Reason: "is a dead letter",
-			Fix: "give it up with: postrider deadletters discard --group " + shellquote.Word(g.group) + " " + shellquote.Operand(id) + " --reason TEXT"}
+		return diagnosis.Conflict.New("event "+id, "is a dead letter").
+			Say("give it up with: ").Run("postrider deadletters discard --group " + shellquote.Word(g.group) + " " + shellquote.Operand(id) + " --reason TEXT")
 	}
 	return err
 }

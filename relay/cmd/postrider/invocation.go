@@ -1,12 +1,12 @@
 package main
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -93,19 +93,21 @@ func (c *cli) shown(in *advice.Invocation, key, value string) string {
 	return in.Hide(key)
 }
 
-// suggest completes the commands in a text. User data in it must be quoted.
-func (c *cli) suggest(text string) string { return advice.EndSQL(c.invocation().Complete(text)) }
+// suggest completes the commands in a text.
+func (c *cli) suggest(text diagnosis.Text) string {
+	return advice.EndSQL(c.invocation().Complete(text)).String()
+}
 
 // suggestAll completes the notes of a report in place.
-func (c *cli) suggestAll(notes []string) {
+func (c *cli) suggestAll(notes []diagnosis.Text) {
 	for i, note := range notes {
-		notes[i] = c.suggest(note)
+		notes[i] = diagnosis.Say(c.suggest(note))
 	}
 }
 
 // advise is talk for a line with a remedy.
-func (c *cli) advise(format string, args ...any) {
-	line := c.suggest(fmt.Sprintf(format, args...))
+func (c *cli) advise(text diagnosis.Text) {
+	line := c.suggest(text)
 	c.talk("%s", line)
 	c.explainHidden(line)
 }

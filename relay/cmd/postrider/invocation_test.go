@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -46,7 +46,7 @@ func sourceMessages(t *testing.T, visit func(where, text string)) {
 		case *ast.CallExpr:
 			if f, ok := n.Fun.(*ast.SelectorExpr); ok && f.Sel.Name == "talk" {
 				if text := stringValue(n.Args[0]); !strings.Contains(text, " -c ") {
-					assert.Equal(t, text, advice.Invocation{Config: []advice.Flag{{Name: "-c"}}}.Complete(text), "%s: use advise", files.Position(n.Pos()))
+					assert.Equal(t, text, advice.Invocation{Config: []advice.Flag{{Name: "-c"}}}.Complete(diagnosis.Say(text)).String(), "%s: use advise", files.Position(n.Pos()))
 				}
 			}
 		case *ast.BasicLit, *ast.BinaryExpr:
@@ -151,7 +151,7 @@ func TestEveryCommandThatReadsTheConfigurationIsCompleted(t *testing.T) {
 		if regexp.MustCompile(`^(config init|keys|demo|dev|version|completion|help)`).MatchString(commandName(cmd)) {
 			want = cmd.CommandPath()
 		}
-		assert.Equal(t, want, c.suggest(cmd.CommandPath()))
+		assert.Equal(t, want, c.suggest(diagnosis.Say(cmd.CommandPath())))
 	}
 }
 
@@ -179,7 +179,7 @@ func TestSuggestedCommandsHoldNoSecret(t *testing.T) {
 	}
 	for _, set := range sets {
 		c := &cli{config: configFlags{set: []string{set}}}
-		assert.NotContains(t, c.suggest("postrider status"), "hunter2")
+		assert.NotContains(t, c.suggest(diagnosis.Run("postrider status")), "hunter2")
 	}
 	for url, want := range map[string]string{
 		"postgres://app@db:5432/shop":             "postgres://app@db:5432/shop",
@@ -194,7 +194,7 @@ func TestSuggestedCommandsHoldNoSecret(t *testing.T) {
 		"app:hunter2@tcp(db)/shop":                "DATABASE_URL",
 	} {
 		c := &cli{config: configFlags{databaseURL: url}, environ: []string{"SHOP_URL=postgres://app:exported@db/shop"}}
-		assert.Equal(t, "postrider --database-url "+want+" status", c.suggest("postrider status"))
+		assert.Equal(t, "postrider --database-url "+want+" status", c.suggest(diagnosis.Run("postrider status")))
 	}
 }
 
@@ -202,6 +202,6 @@ func TestUserTextInAnErrorIsNotCompleted(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	c := &cli{config: configFlags{file: "p.yaml"}}
-	report(&out, &event.SetupError{Thing: "event postrider source drop", Reason: "not found", Fix: "see postrider events list"}, c.invocation())
+	report(&out, &diagnosis.Diagnosis{Thing: "event postrider source drop", Reason: "not found", Fix: diagnosis.Say("see ").Run("postrider events list")}, c.invocation())
 	require.Equal(t, "postrider: event postrider source drop: not found\n  see postrider -c p.yaml events list\n", out.String())
 }

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 func keysCommand(c *cli) *cobra.Command {
@@ -73,14 +73,14 @@ func (c *cli) keyFileCommand(use, short, example string, arguments int, change f
 }
 
 func keyFileError(err error) error {
-	e := &event.SetupError{Kind: event.SetupUsage, Thing: "keys", Reason: err.Error()}
+	e := diagnosis.Usage.New("keys", err.Error())
 	switch {
 	case errors.Is(err, fs.ErrExist):
-		e.Kind, e.Fix = event.SetupConflict, "choose another name, or rotate with postrider keys add FILE"
+		e.Kind, e.Fix = diagnosis.Conflict, diagnosis.Say("choose another name, or rotate with ").Run("postrider keys add FILE")
 	case errors.Is(err, fs.ErrNotExist):
-		e.Kind, e.Fix = event.SetupNotFound, "check the path"
+		e.Kind, e.Fix = diagnosis.NotFound, diagnosis.Say("check the path")
 	case errors.Is(err, fs.ErrPermission):
-		e.Kind, e.Fix = event.SetupPermission, "check the permissions of the file and its directory"
+		e.Kind, e.Fix = diagnosis.Permission, diagnosis.Say("check the permissions of the file and its directory")
 	}
 	return e
 }

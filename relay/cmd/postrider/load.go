@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -97,9 +98,9 @@ func (c *cli) loadFile(options config.Options) (*config.Loaded, error) {
 // suggestFile names the likeliest cause of a missing setting: the file has it, and was not passed.
 func suggestFile(problems config.Problems, required []string) {
 	for i, p := range problems {
-		if p.Where == (config.Origin{}) && slices.Contains(required, p.Key) {
-			problems[i].Next = fmt.Sprintf("pass the configuration file with -c FILE or POSTRIDER_CONFIG, or set it as POSTRIDER_%s or with --set %s=…",
-				strings.ToUpper(strings.ReplaceAll(p.Key, ".", "_")), p.Key)
+		if p.Where == (config.Origin{}) && slices.Contains(required, p.Thing) {
+			problems[i].Fix = diagnosis.Say(fmt.Sprintf("pass the configuration file with -c FILE or POSTRIDER_CONFIG, or set it as POSTRIDER_%s or with --set %s=…",
+				strings.ToUpper(strings.ReplaceAll(p.Thing, ".", "_")), p.Thing))
 		}
 	}
 }
@@ -124,7 +125,7 @@ func (c *cli) configOptions() (config.Options, error) {
 	for _, entry := range f.set {
 		key, value, ok := strings.Cut(entry, "=")
 		if !ok || key == "" {
-			return o, &usageError{thing: "--set", reason: "expects a key and a value", next: "use --set KEY=VALUE, for example --set relay.batch=500"}
+			return o, diagnosis.Usage.New("--set", "expects a key and a value").Say("use --set KEY=VALUE, for example --set relay.batch=500")
 		}
 		o.Flags = append(o.Flags, config.Flag{Name: "--set " + key, Key: key, Value: value})
 	}

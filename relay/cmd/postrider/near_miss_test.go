@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 func TestNearMissesAreRejectedByTheDryRunAndMaskedWhenShown(t *testing.T) {
@@ -46,8 +48,8 @@ func TestDryRunNamesUnusedSchemasAndMisspelledKeywords(t *testing.T) {
 		keyword,
 		`catalog.dir: events of type "OrderPlaced" are not validated, because order-placed.json is for "order-placed"; name a schema exactly like the type`,
 		`catalog.dir: no previewed event has the type of ["UserCreated.json" "order-placed.json"]; check the spelling`,
-	}, r.Notes[len(r.Notes)-3:])
-	require.Equal(t, 3, strings.Count(strings.Join(r.Notes, "\n"), "catalog.dir"))
+	}, diagnosis.Strings(r.Notes)[len(r.Notes)-3:])
+	require.Equal(t, 3, strings.Count(strings.Join(diagnosis.Strings(r.Notes), "\n"), "catalog.dir"))
 
 	code, _, errOut := d.do(t, "config", "validate", "--set", "catalog.dir="+dir, "--set", "kafka.bootstrap.servers=127.0.0.1:9092")
 	require.Zero(t, code, errOut)

@@ -11,11 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
-	"github.com/postrider/postrider/relay/internal/source/db"
-	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // selection is which outboxes of an outboxes list a command works on.
@@ -29,7 +27,7 @@ type selection struct {
 	visiting string                        // the name of that outbox, if it is one of a list
 	heading  string                        // begins the messages about that outbox, if the output does not name it
 
-	abandoned []db.Problem   // the slots of dropped tenants, found by listOutboxes
+	abandoned diagnosis.List // the slots of dropped tenants, found by listOutboxes
 	roster    *roster.Roster // as peersOf first saw it
 }
 
@@ -102,12 +100,12 @@ func outboxNames(outboxes []roster.Outbox) []string {
 // unknownOutbox suggests no similar name, which is likely to be another tenant's.
 func (c *cli) unknownOutbox(known []string) error {
 	c.outbox.name = "" // the suggested command must not repeat it
-	fix := "list them with postrider status"
+	fix := diagnosis.Say("list them with ").Run("postrider status")
 	if len(known) > 0 && len(known) <= 10 {
-		fix = "it has: " + strings.Join(known, ", ")
+		fix = diagnosis.Say("it has: " + strings.Join(known, ", "))
 	}
-	return &event.SetupError{Kind: event.SetupNotFound, Thing: "--outbox", Reason: "the configuration has no outbox of that name",
-		Fix: fix + "\nfor a tenant, check the discover pattern and discover.except"}
+	return diagnosis.NotFound.New("--outbox", "the configuration has no outbox of that name").
+		Then(fix.Say("\nfor a tenant, check the discover pattern and discover.except"))
 }
 
 // onlyOutbox refuses to choose for the user. What a pattern matches today is no choice either.
@@ -118,8 +116,8 @@ func onlyOutbox(loaded *config.Loaded) (*config.Loaded, error) {
 	case len(entries) == 1 && entries[0].Discover == config.Discover{}:
 		return entries[0].Loaded, nil
 	}
-	return nil, &usageError{thing: "--outbox", reason: "is required, because the configuration has several outboxes",
-		next: "add --outbox NAME; postrider status lists the names\nor, with events, trace, verify, prune, partitions, topics and inbox backfill, add --all-outboxes"}
+	return nil, diagnosis.Usage.New("--outbox", "is required, because the configuration has several outboxes").
+		Say("add --outbox NAME; ").Run("postrider status").Say(" lists the names\nor, with events, trace, verify, prune, partitions, topics and inbox backfill, add --all-outboxes")
 }
 
 // listOutboxes discovers the outboxes of a list. Tenants without the table are included only if withEmpty is set.
@@ -128,11 +126,11 @@ func (c *cli) listOutboxes(ctx context.Context, loaded *config.Loaded, withEmpty
 	list.Discover(ctx)
 	outboxes, problems := list.List(withEmpty)
 	if all, _ := list.List(true); len(all) > len(outboxes) {
-		c.advise("postrider: %s without the outbox table left out; postrider schema status lists them", number(len(all)-len(outboxes), "tenant"))
+		c.advise(diagnosis.Say("postrider: " + number(len(all)-len(outboxes), "tenant") + " without the outbox table left out; ").Run("postrider schema status").Say(" lists them"))
 	}
 	for _, slot := range list.AbandonedSlots(ctx) {
 		c.outbox.abandoned = append(c.outbox.abandoned, slot.Problem())
-		c.talk("postrider: warning: %s\n  %s", slot.Problem().Evidence, strings.Join(advice.Steps(slot.Problem().Fix), "\n"+remedyIndent))
+		c.talk("postrider: warning: %s%s", slot.Problem().Reason, indented(slot.Problem().Fix))
 	}
 	slices.SortFunc(outboxes, func(a, b roster.Outbox) int { return strings.Compare(a.Outbox.Name, b.Outbox.Name) })
 	return outboxes, problems

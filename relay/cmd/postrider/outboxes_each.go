@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -28,11 +28,11 @@ func (c *cli) spanning(cmd *cobra.Command) *cobra.Command {
 		case !*all:
 			return run(cmd, args)
 		case c.outbox.name != "":
-			return &usageError{thing: "--all-outboxes", reason: "conflicts with --outbox", next: "remove one of them"}
+			return diagnosis.Usage.New("--all-outboxes", "conflicts with --outbox").Say("remove one of them")
 		}
 		for _, flag := range []string{"to-topic", "after"} { // one would mix tenants' events, the other skip them
 			if cmd.Flags().Changed(flag) {
-				return &usageError{thing: "--" + flag, reason: "applies to one outbox", next: "use --outbox NAME instead of --all-outboxes"}
+				return diagnosis.Usage.New("--"+flag, "applies to one outbox").Say("use --outbox NAME instead of --all-outboxes")
 			}
 		}
 		return c.inTurn(cmd.Context(), false, func() error { return run(cmd, args) })
@@ -102,9 +102,9 @@ func (c *cli) errorText(err error) *string {
 // completed returns an error's message with complete remedies.
 func (c *cli) completed(err error) string {
 	text := err.Error()
-	if setup := event.AsSetup(err); setup != nil {
+	if setup := diagnosis.As(err); setup != nil {
 		completed := *setup
-		completed.Fix = c.suggest(setup.Fix)
+		completed.Fix = diagnosis.Say(c.suggest(setup.Fix))
 		text = strings.Replace(text, setup.Error(), completed.Error(), 1)
 	}
 	return text

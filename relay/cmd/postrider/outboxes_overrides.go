@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/config"
 )
@@ -85,8 +86,8 @@ func overrides(shared, outbox *config.Loaded, key string) bool {
 func isFlag(o config.Origin) bool { return strings.HasPrefix(o.Source, "--") }
 
 func overriddenFlag(given config.Origin, outbox, key string, used config.Origin) error {
-	return &usageError{thing: given.Source, reason: "has no effect, because " + outbox + " sets " + key + " itself (" + used.String() + ")",
-		next: "change the outbox's entry, or remove the flag\nif a command over several outboxes needs the value, set " + key + " at the top level of the file"}
+	return diagnosis.Usage.New(given.Source, "has no effect, because "+outbox+" sets "+key+" itself ("+used.String()+")").
+		Say("change the outbox's entry, or remove the flag\nif a command over several outboxes needs the value, set " + key + " at the top level of the file")
 }
 
 // overriding returns the quoted names of the listed outboxes that set a key themselves. The empty name stands for a command

@@ -13,6 +13,8 @@ import (
 
 	"github.com/mattn/go-runewidth"
 	"golang.org/x/term"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // outputFormat is what -o asks for among the forms a command has; the first is its default.
@@ -21,7 +23,7 @@ func (c *cli) outputFormat(forms ...string) (string, error) {
 		return forms[0], nil
 	}
 	if !slices.Contains(forms, c.format) {
-		return "", &usageError{thing: "-o", reason: "unsupported output format", next: "use " + strings.Join(forms, ", ")}
+		return "", diagnosis.Usage.New("-o", "unsupported output format").Say("use " + strings.Join(forms, ", "))
 	}
 	return c.format, nil
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -48,7 +48,7 @@ func TestOutput_LeavesTheTerminalAlone(t *testing.T) {
 	require.NoError(t, json.Unmarshal(out.Bytes(), &back))
 	require.Equal(t, evil, back)
 	out.Reset()
-	require.Equal(t, exitNotFound, report(&out, &event.SetupError{Kind: event.SetupNotFound, Thing: "event " + evil}, advice.Invocation{}))
+	require.Equal(t, exitNotFound, report(&out, &diagnosis.Diagnosis{Kind: diagnosis.NotFound, Thing: "event " + evil}, advice.Invocation{}))
 	require.Contains(t, out.String(), `event a\x1b[2J`)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/db/partition"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -94,7 +95,7 @@ func partitionsDrop(c *cli) *cobra.Command {
 	cmd.RunE = c.partitionsRunE(func(ctx context.Context, cfg *store.Target, store retention.Table) error {
 		policy := retention.Policy{Sent: cfg.Retention.Sent, Dead: cfg.Retention.Dead}
 		if policy.Sent == 0 {
-			return &usageError{thing: "retention.sent", reason: "is not set", next: "set it; to list what a week's retention would drop, add --dry-run --set retention.sent=7d"}
+			return diagnosis.Usage.New("retention.sent", "is not set").Say("set it; to list what a week's retention would drop, add --dry-run --set retention.sent=7d")
 		}
 		o, err := retention.PartitionOptions(ctx, store, policy, *dryRun || !*yes)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention/capacity"
@@ -53,15 +54,15 @@ func planCommand(c *cli) *cobra.Command {
 			if text := flags.Lookup(q.name).Value.String(); text != "" {
 				var err error
 				if *q.into, err = q.parse(text); err != nil {
-					return &usageError{thing: "--" + q.name, reason: "invalid value", next: err.Error()}
+					return diagnosis.Usage.New("--"+q.name, "invalid value").Then(diagnosis.Message(err))
 				}
 			}
 		}
 		if in.Replicas < 1 {
-			return &usageError{thing: "--replication-factor", reason: "must be at least 1"}
+			return diagnosis.Usage.New("--replication-factor", "must be at least 1")
 		}
 		if in.Database = planDatabases[strings.ToLower(*database)]; in.Database == "" && *database != "" {
-			return &usageError{thing: "--database", reason: "unknown database", next: "use postgres, mysql, mariadb or sqlite"}
+			return diagnosis.Usage.New("--database", "unknown database").Say("use postgres, mysql, mariadb or sqlite")
 		}
 		loaded, err := c.load()
 		if err != nil {
@@ -80,18 +81,18 @@ func planCommand(c *cli) *cobra.Command {
 			return c.printPlan(in, nil)
 		}
 		if scheme == "" {
-			return &usageError{thing: "plan", reason: "needs a rate and a size", next: "pass both, as in --rate 2000/s --size 1KB, or set database.url to measure them"}
+			return diagnosis.Usage.New("plan", "needs a rate and a size").Say("pass both, as in --rate 2000/s --size 1KB, or set database.url to measure them")
 		}
 		sample, err := sampleTable(cmd.Context(), c.target(cfg))
 		switch {
 		case err != nil:
 			return because(cmd.Context(), err)
 		case sample.Rows == 0:
-			return &usageError{thing: "plan", reason: "the table has no rows to measure", next: "pass --rate and --size"}
+			return diagnosis.Usage.New("plan", "the table has no rows to measure").Say("pass --rate and --size")
 		case in.Rate == 0 && cfg.Table().AfterSend == "delete":
-			return &usageError{thing: "plan", reason: "sent rows are deleted at once, so the table does not show the rate", next: "pass --rate"}
+			return diagnosis.Usage.New("plan", "sent rows are deleted at once, so the table does not show the rate").Say("pass --rate")
 		case in.Rate == 0 && sample.Seconds == 0:
-			return &usageError{thing: "plan", reason: "the table has no creation times", next: "pass --rate, or set outbox.columns.created_at"}
+			return diagnosis.Usage.New("plan", "the table has no creation times").Say("pass --rate, or set outbox.columns.created_at")
 		case in.Rate == 0:
 			in.Rate = sample.Rows / sample.Seconds
 			c.talk("rate measured over the last %s (%s); pass --rate if that period is not typical", time.Duration(sample.Seconds)*time.Second, number(int(sample.Rows), "row"))

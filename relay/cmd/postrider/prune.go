@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -35,13 +36,13 @@ func pruneCommand(c *cli) *cobra.Command {
 
 func (c *cli) pruneOutbox(ctx context.Context, cfg *store.Target, outbox store.Outbox, dryRun, confirmed bool) error {
 	if cfg.Retention.Sent == 0 && cfg.Retention.Dead == 0 {
-		return &usageError{thing: "retention", reason: "is not configured", next: "set retention.sent or retention.dead; to count what a week's retention would delete, add --dry-run --set retention.sent=7d"}
+		return diagnosis.Usage.New("retention", "is not configured").Say("set retention.sent or retention.dead; to count what a week's retention would delete, add --dry-run --set retention.sent=7d")
 	}
 	pruner, err := outbox.Pruner(ctx, store.PruneOptions{Logger: c.logger(&cfg.Config), Find: verify.Finder(cfg)})
 	if err != nil {
 		return err
 	}
-	if warning := pruner.Table.SQL().HiddenCascades(ctx); warning != "" {
+	if warning := pruner.Table.SQL().HiddenCascades(ctx).String(); warning != "" {
 		c.talk("warning: %s", warning)
 	}
 	action, outcome := "delete", "deleted"

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -65,7 +65,7 @@ func TestJSONProblemsHaveCompleteRemedies(t *testing.T) {
 	t.Parallel()
 	c := &cli{config: configFlags{file: "p.yaml"}}
 	require.Equal(t, []string{"tenant: table: is missing; run postrider -c p.yaml schema apply"},
-		c.messages([]error{fmt.Errorf("tenant: %w", &event.SetupError{Thing: "table", Reason: "is missing", Fix: "run postrider schema apply"})}))
+		c.messages([]error{fmt.Errorf("tenant: %w", &diagnosis.Diagnosis{Thing: "table", Reason: "is missing", Fix: diagnosis.Say("run ").Run("postrider schema apply")})}))
 }
 
 func TestHiddenValueIsExplained(t *testing.T) {

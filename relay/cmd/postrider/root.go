@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/duration"
@@ -108,17 +109,17 @@ func knownTopic(help *cobra.Command, args []string) error {
 		return nil
 	}
 	err := unknownCommand(cmd, rest[0])
-	err.next += "\nfor other topics, see the manual: docs/README.md"
+	err.Fix = err.Fix.Say("\nfor other topics, see the manual: docs/README.md")
 	return err
 }
 
-func unknownCommand(parent *cobra.Command, name string) *usageError {
-	err := &usageError{thing: commandName(parent), reason: "unknown command", next: "see " + parent.CommandPath() + " --help"}
+func unknownCommand(parent *cobra.Command, name string) *diagnosis.Diagnosis {
+	err := diagnosis.Usage.New(commandName(parent), "unknown command").Say("see " + parent.CommandPath() + " --help")
 	if plainWord.MatchString(name) { // Anything else may be a URL with its password.
-		err.thing = name
+		err.Thing = name
 	}
 	if near := parent.SuggestionsFor(name); len(near) > 0 {
-		err.next = "did you mean " + parent.CommandPath() + " " + strings.Join(near, " or ") + "?"
+		err.Fix = diagnosis.Say("did you mean " + parent.CommandPath() + " " + strings.Join(near, " or ") + "?")
 	}
 	return err
 }
@@ -150,7 +151,7 @@ func emptyFlag(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		values, several := f.Value.(pflag.SliceValue)
 		if f.Value.String() == "" || several && len(values.GetSlice()) == 0 {
-			err = &usageError{thing: "--" + f.Name, reason: "is empty", next: "pass a value"}
+			err = diagnosis.Usage.New("--"+f.Name, "is empty").Say("pass a value")
 		}
 	})
 	return err
@@ -159,7 +160,7 @@ func emptyFlag(cmd *cobra.Command) (err error) {
 // startTimer puts the limit of --timeout on the command's context.
 func (c *cli) startTimer(cmd *cobra.Command) error {
 	if c.timeout < 0 {
-		return &usageError{thing: "--timeout", reason: "cannot be negative", next: "use a duration such as 30s"}
+		return diagnosis.Usage.New("--timeout", "cannot be negative").Say("use a duration such as 30s")
 	}
 	if c.timeout == 0 {
 		return nil

@@ -1,15 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/tracing"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 	relay "github.com/postrider/postrider/relay/internal/run"
@@ -44,7 +43,7 @@ func runCommand(c *cli) *cobra.Command {
 				return c.inTurn(cmd.Context(), false, func() error { return c.dryRun(cmd.Context(), bounds) })
 			}
 			if cmd.Flags().Changed("limit") || cmd.Flags().Changed("scan") {
-				return &usageError{thing: "--limit and --scan", reason: "apply only to a preview", next: "add --dry-run"}
+				return diagnosis.Usage.New("--limit and --scan", "apply only to a preview").Say("add --dry-run")
 			}
 			loaded, err := c.loadAll(needKafka, needDatabase)
 			if err != nil {
@@ -106,8 +105,8 @@ func (c *cli) onTarget(ctx context.Context, cfg *store.Target, role store.Role, 
 		return because(ctx, err)
 	}
 	defer func() { _ = outbox.Close() }()
-	if warning := cmp.Or(store.WrongMode(ctx, outbox), store.NotStarted(ctx, outbox)); warning != "" {
-		c.advise("warning: %s", warning)
+	if warning := diagnosis.Say(store.WrongMode(ctx, outbox)).Or(store.NotStarted(ctx, outbox)); warning != nil {
+		c.advise(diagnosis.Say("warning: ").Then(warning))
 	}
 	err = f(cfg, outbox)
 	if ctx.Err() == nil {
@@ -122,6 +121,6 @@ func tooSlow(err error) error {
 	if !errors.Is(err, context.DeadlineExceeded) && db.SQLState(err) != canceled && !db.IsMySQLError(err, mysqlLimit, mariadbLimit) {
 		return err
 	}
-	return &event.SetupError{Thing: "outbox table", Reason: "query timed out", Err: err,
-		Fix: "check for locks on the table (ALTER TABLE, LOCK TABLE)\non a large table, select by event id or --status FAILED,DEAD, which are indexed"}
+	return &diagnosis.Diagnosis{Thing: "outbox table", Reason: "query timed out", Err: err,
+		Fix: diagnosis.Say("check for locks on the table (ALTER TABLE, LOCK TABLE)\non a large table, select by event id or --status FAILED,DEAD, which are indexed")}
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 )
 
@@ -15,7 +15,7 @@ const maxPreviewRows = 1_000_000
 
 func (c *cli) dryRun(ctx context.Context, o preview.Options) error {
 	if o.Limit < 1 || o.Scan < 1 || max(o.Limit, o.Scan) > maxPreviewRows {
-		return &usageError{thing: "--limit and --scan", reason: fmt.Sprintf("must be between 1 and %d", maxPreviewRows)}
+		return diagnosis.Usage.New("--limit and --scan", fmt.Sprintf("must be between 1 and %d", maxPreviewRows))
 	}
 	format, err := c.outputFormat("table", "json")
 	if err != nil {
@@ -27,8 +27,8 @@ func (c *cli) dryRun(ctx context.Context, o preview.Options) error {
 	}
 	r, err := preview.Run(ctx, cfg, o)
 	if err != nil {
-		if slow := event.AsSetup(tooSlow(err)); slow != nil && event.AsSetup(err) == nil && ctx.Err() == nil {
-			slow.Fix = "check for locks on the table\non a large table, index the pending rows or prune the sent ones"
+		if slow := diagnosis.As(tooSlow(err)); slow != nil && diagnosis.As(err) == nil && ctx.Err() == nil {
+			slow.Fix = diagnosis.Say("check for locks on the table\non a large table, index the pending rows or prune the sent ones")
 			return slow
 		}
 		return because(ctx, err)
@@ -47,7 +47,7 @@ func (c *cli) dryRun(ctx context.Context, o preview.Options) error {
 
 func (c *cli) printPreview(r *preview.Report, limit int) error {
 	for _, note := range r.Notes {
-		c.talk("postrider: %s", printable(note))
+		c.talk("postrider: %s", printable(note.String()))
 	}
 	events, topics, rejected := newTable(c.out), newTable(c.out), newTable(c.out)
 	events.header("EVENT ID", "TOPIC", "KEY", "BYTES", "HEADERS", "OUTCOME")

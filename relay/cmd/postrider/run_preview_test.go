@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 )
 
@@ -94,7 +95,7 @@ func TestDryRunSummarizesMoreThanItLists(t *testing.T) {
 	require.Len(t, r.Topics, 2)
 	orders := r.Topics[1]
 	require.Equal(t, []int{2, 1, r.Events[0].Bytes}, []int{orders.Events, orders.Tombstones, orders.MaxBytes})
-	require.Contains(t, fmt.Sprint(r.Notes), "max.message.bytes")
+	require.Contains(t, fmt.Sprint(diagnosis.Strings(r.Notes)), "max.message.bytes")
 
 	out := d.dryRun(t, exitDone, "--limit=1", "--scan=3")
 	require.Contains(t, out, "and 2 more")

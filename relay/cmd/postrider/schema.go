@@ -14,7 +14,6 @@ import (
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/schema"
 )
@@ -60,7 +59,7 @@ func onlyFlag(cmd *cobra.Command) func() ([]schema.Part, error) {
 		}
 		part, err := schema.ParsePart(*only)
 		if err != nil {
-			return nil, &usageError{thing: "--only", reason: "unknown value", next: "use outbox or inbox\nuse audit for the audit table alone"}
+			return nil, diagnosis.Usage.New("--only", "unknown value").Say("use outbox or inbox\nuse audit for the audit table alone")
 		}
 		return []schema.Part{part}, nil
 	}
@@ -82,7 +81,7 @@ func (f *layoutFlags) register(cmd *cobra.Command) {
 // parsePayload reads --payload. It also accepts the databases' names for the types.
 func parsePayload(name string, d outbox.Dialect, only []schema.Part) (outbox.ColumnType, error) {
 	if name != "" && slices.Contains(only, schema.Inbox) {
-		return "", &usageError{thing: "--payload", reason: "the inbox has no payload column", next: "omit --payload or --only"}
+		return "", diagnosis.Usage.New("--payload", "the inbox has no payload column").Say("omit --payload or --only")
 	}
 	payload := outbox.ColumnType(strings.ToLower(strings.TrimSpace(name)))
 	switch payload {
@@ -93,7 +92,7 @@ func parsePayload(name string, d outbox.Dialect, only []schema.Part) (outbox.Col
 	}
 	if err := (schema.Layout{Payload: payload}).Validate(d); err != nil {
 		reason, next := diagnosis.Split(err)
-		return "", &usageError{thing: "--payload", reason: reason, next: next}
+		return "", diagnosis.Usage.New("--payload", reason).Then(next)
 	}
 	return payload, nil
 }
@@ -166,11 +165,11 @@ func (c *cli) printTarget(name string, flags layoutFlags, only []schema.Part) (d
 // schemaLayout returns where outbox.table puts the outbox.
 func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (schema.Layout, error) {
 	if flags.partitioned && slices.Contains(only, schema.Inbox) {
-		return schema.Layout{}, &usageError{thing: "--partitioned", reason: "a partitioned inbox could not detect duplicates", next: "omit --partitioned or --only"}
+		return schema.Layout{}, diagnosis.Usage.New("--partitioned", "a partitioned inbox could not detect duplicates").Say("omit --partitioned or --only")
 	}
 	if err := (schema.Layout{Partitioned: flags.partitioned}).Validate(d); err != nil {
 		reason, next := diagnosis.Split(err)
-		return schema.Layout{}, &usageError{thing: "--partitioned", reason: reason, next: next}
+		return schema.Layout{}, diagnosis.Usage.New("--partitioned", reason).Then(next)
 	}
 	payloadType, err := parsePayload(flags.payload, d, only)
 	if err != nil || slices.Contains(only, schema.Inbox) {
@@ -178,7 +177,7 @@ func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, flags layout
 	}
 	layout := schema.Layout{OutboxTable: loaded.Outbox.Table, Payload: payloadType, Partitioned: flags.partitioned}
 	if err := layout.Validate(d); err != nil {
-		return layout, &usageError{thing: "outbox.table", reason: err.Error(), next: "choose another name"}
+		return layout, diagnosis.Usage.New("outbox.table", err.Error()).Say("choose another name")
 	}
 	return layout, nil
 }
@@ -201,7 +200,7 @@ func (c *cli) schemaTarget(ctx context.Context, create bool, flags layoutFlags, 
 func parseDialect(name string) (outbox.Dialect, error) {
 	d, err := outbox.ParseDialect(name)
 	if err != nil {
-		return "", &usageError{thing: "--dialect", reason: "unknown dialect", next: "use " + dialects}
+		return "", diagnosis.Usage.New("--dialect", "unknown dialect").Say("use " + dialects)
 	}
 	return d, nil
 }
@@ -288,13 +287,13 @@ func schemaStatus(c *cli) *cobra.Command {
 			if err != nil || state.Complete() {
 				return err
 			}
-			next := "postrider schema apply"
+			var flags string
 			for _, part := range only {
-				next += " --only " + string(part)
+				flags += " --only " + string(part)
 			}
-			c.advise("the schema is incomplete; next: %s", next)
+			c.advise(diagnosis.Say("the schema is incomplete; next: ").Run("postrider schema apply" + flags))
 			if d == outbox.MySQL || d == outbox.MariaDB {
-				c.advise("tables on which this user has no privilege also show as missing; if so, check as their owner")
+				c.talk("tables on which this user has no privilege also show as missing; if so, check as their owner")
 			}
 			return withCode(exitFindings, nil)
 		},
@@ -343,27 +342,29 @@ func schemaError(err error) error {
 	var conflict *schema.ConflictError
 	var incomplete *schema.IncompleteError
 	var payload *schema.PayloadError
-	setup := func(kind event.SetupKind, cause error) *event.SetupError {
+	setup := func(kind diagnosis.Kind, cause error) *diagnosis.Diagnosis {
 		reason, fix, _ := strings.Cut(cause.Error(), "\n")
-		return &event.SetupError{Kind: kind, Thing: "schema", Reason: reason, Fix: fix, Err: cause}
+		return kind.New("schema", reason).Wrap(cause).Say(fix)
 	}
 	switch {
-	case event.AsSetup(err) != nil, errors.As(err, new(*usageError)):
+	case diagnosis.As(err) != nil:
 		return err
 	case errors.As(err, &right):
-		denied := setup(event.SetupPermission, right)
+		denied := setup(diagnosis.Permission, right)
 		if right.User != "" { // SQLite has no users.
-			denied.Fix = "to connect as another user, add --set database.user=NAME and set POSTRIDER_DATABASE_PASSWORD"
+			denied.Fix = diagnosis.Say("to connect as another user, add --set database.user=NAME and set POSTRIDER_DATABASE_PASSWORD")
 		}
 		return denied
 	case errors.As(err, &conflict):
-		return setup(event.SetupConflict, conflict)
+		return setup(diagnosis.Conflict, conflict)
 	case errors.As(err, &incomplete):
-		return setup(event.SetupConflict, incomplete)
+		refused, repair := setup(diagnosis.Conflict, incomplete), strings.Join(incomplete.Fix, "; ")
+		refused.Fix = diagnosis.Say(strings.TrimSuffix(refused.Fix.String(), repair)).SQL(repair)
+		return refused
 	case errors.As(err, &payload):
-		return setup(event.SetupConflict, payload)
+		return setup(diagnosis.Conflict, payload)
 	case errors.Is(err, schema.ErrNotPartitioned):
-		return setup(event.SetupConflict, errors.Unwrap(err))
+		return setup(diagnosis.Conflict, errors.Unwrap(err))
 	default:
 		return fmt.Errorf("database: %s", strings.Join(strings.Fields(err.Error()), " "))
 	}

@@ -5,9 +5,11 @@ import (
 	"database/sql"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -21,7 +23,7 @@ const auditTableName = "outbox_audit"
 type auditedPlan struct {
 	store.SchemaPlan
 	audit  *schema.Layout // nil if the plan creates no outbox
-	advise func(format string, args ...any)
+	advise func(diagnosis.Text)
 
 	// defaultPayload is nil unless the type of a new outbox table is left to cli.defaultPayload.
 	defaultPayload func(context.Context, *sql.DB) (outbox.ColumnType, error)
@@ -32,7 +34,7 @@ func (c *cli) auditedPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutF
 	if !slices.Contains(only, auditPart) {
 		p.SchemaPlan, err = c.schemaPlan(loaded, d, flags, only)
 	} else if flags != (layoutFlags{}) {
-		err = &usageError{thing: "--only audit", reason: "does not create an outbox table", next: "omit --payload and --partitioned"}
+		err = diagnosis.Usage.New("--only audit", "does not create an outbox table").Say("omit --payload and --partitioned")
 	}
 	if d == outbox.Postgres && flags.payload == "" && p.Standard() && (len(only) == 0 || slices.Contains(only, schema.Outbox)) {
 		p.defaultPayload = func(ctx context.Context, db *sql.DB) (outbox.ColumnType, error) {
@@ -79,7 +81,7 @@ func (p auditedPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, on
 		applied = append(applied, auditTableName)
 	}
 	if err != nil && !required && ctx.Err() == nil {
-		p.advise("warning: the optional audit table was not created: %s", printable(err.Error()))
+		p.advise(noAuditTable(err))
 		return applied, nil
 	}
 	return applied, err
@@ -95,8 +97,13 @@ func (p auditedPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, o
 	state, err := p.SchemaPlan.Status(ctx, db, d, only...)
 	if err == nil && p.audit != nil && state.Complete() {
 		if exists, _ := p.audit.HasAudit(ctx, db, d); !exists {
-			p.advise("repairs are not audited; to add the optional table, run: postrider schema apply --only audit")
+			p.advise(diagnosis.Say("repairs are not audited; to add the optional table, run: ").Run("postrider schema apply --only audit"))
 		}
 	}
 	return state, err
+}
+
+// noAuditTable parses the error, because the library gives the GRANT only within a sentence.
+func noAuditTable(err error) diagnosis.Text {
+	return diagnosis.Say("warning: the optional audit table was not created: ").Then(advice.Parse(printable(err.Error())))
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
@@ -37,9 +38,9 @@ func (c *cli) defaultPayload(ctx context.Context, db *sql.DB, loaded *config.Loa
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return "", &usageError{thing: "--payload", reason: fmt.Sprintf("is required, because the other tenants have both %s and %s", found[0], found[1]), next: choose}
+		return "", diagnosis.Usage.New("--payload", fmt.Sprintf("is required, because the other tenants have both %s and %s", found[0], found[1])).Say(choose)
 	case unread != nil:
-		return "", &usageError{thing: "--payload", reason: "is required, because the other tenants cannot be read: " + printable(unread.Error()), next: choose}
+		return "", diagnosis.Usage.New("--payload", "is required, because the other tenants cannot be read: "+printable(unread.Error())).Say(choose)
 	}
 	return outbox.JSON, nil
 }

@@ -3,10 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -47,8 +47,8 @@ func sourceShowCommand(c *cli) *cobra.Command {
 			if err := c.print(st, func(t *table) { drawSource(t, st) }); err != nil || st.State != store.PositionLost {
 				return err
 			}
-			for step := range strings.Lines(st.Recovery()) {
-				c.advise("next: %s", printable(strings.TrimSpace(step)))
+			for _, step := range st.Recovery().Split("\n") {
+				c.advise(diagnosis.Say("next: ").Then(step.Map(diagnosis.Prose, printable).Map(diagnosis.Statement, printable)))
 			}
 			return withCode(exitFindings, nil)
 		}),
@@ -104,7 +104,7 @@ func sourceResetCommand(c *cli) *cobra.Command {
 	cmd.RunE = c.onSource(func(ctx context.Context, cfg *store.Target) error {
 		switch {
 		case o.Snapshot && *none:
-			return &usageError{thing: "--snapshot", reason: "contradicts --no-snapshot", next: "pass only one of them"}
+			return diagnosis.Usage.New("--snapshot", "contradicts --no-snapshot").Say("pass only one of them")
 		case cmd.Flags().Changed("snapshot") || *none:
 			o.Chosen = true
 		case cfg.Relay.Snapshot == "" && cfg.LogOnly() && !o.DryRun:
@@ -164,7 +164,7 @@ func sourceDropCommand(c *cli) *cobra.Command {
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
 	cmd.RunE = c.onSource(func(ctx context.Context, cfg *store.Target) error {
 		if o.Force && o.Delete {
-			return &usageError{thing: "--force", reason: "changes no rows, which contradicts --delete-published", next: "pass only one of them"}
+			return diagnosis.Usage.New("--force", "changes no rows, which contradicts --delete-published").Say("pass only one of them")
 		}
 		if o.Logger, o.Find = c.logger(&cfg.Config), verify.Finder(cfg); !*yes {
 			o.Confirm = func(plan store.SourceDrop) error {
@@ -181,7 +181,7 @@ func sourceDropCommand(c *cli) *cobra.Command {
 			if res.DryRun {
 				t.row("dry run", "nothing was changed")
 			} else {
-				t.row("next", c.suggest("to poll the table, change relay.after_send and run: postrider lanes reset"))
+				t.row("next", c.suggest(diagnosis.Say("to poll the table, change relay.after_send and run: ").Run("postrider lanes reset")))
 			}
 		})
 	})

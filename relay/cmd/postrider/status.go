@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
@@ -62,7 +63,7 @@ func completeStatus(in advice.Invocation, doc *ops.Status) {
 	}
 	for _, text := range texts {
 		if text != nil {
-			*text = advice.EndSQL(in.Complete(*text))
+			*text = advice.EndSQL(in.Complete(advice.Parse(*text))).String()
 		}
 	}
 }
@@ -73,10 +74,10 @@ func (c *cli) status(ctx context.Context, cfg *store.Target, store store.Outbox)
 		return err
 	}
 	if doc.Warning != nil {
-		c.advise("warning: %v", doc.Warning)
+		c.advise(diagnosis.Say("warning: ").Then(diagnosis.Message(doc.Warning)))
 	}
 	completeStatus(c.invocation(), &doc)
-	n, relays, list := doc.Outbox, doc.Relays, c.suggest("postrider events list")+" --status "
+	n, relays, list := doc.Outbox, doc.Relays, c.suggest(diagnosis.Run("postrider events list"))+" --status "
 	return c.print(doc, func(t *table) {
 		if doc.Stalled != nil {
 			t.row("stalled", "yes", *doc.Stalled)
@@ -116,7 +117,7 @@ func (c *cli) status(ctx context.Context, cfg *store.Target, store store.Outbox)
 		}
 		if doc.LanesUnknown == nil { // Otherwise Kafka would time out again.
 			for _, group := range consumerwatch.Stopped(ctx, cfg, store.Queue()) {
-				t.row("consumer", "stopped", group+" is not running, and events wait for it: "+c.suggest("postrider inbox blocked --group "+shellquote.Word(group)))
+				t.row("consumer", "stopped", group+" is not running, and events wait for it: "+c.suggest(diagnosis.Run("postrider inbox blocked --group "+shellquote.Word(group))))
 			}
 		}
 		if len(doc.Lanes) > 0 {
@@ -129,7 +130,7 @@ func (c *cli) status(ctx context.Context, cfg *store.Target, store store.Outbox)
 			t.row(fmt.Sprint("lane ", l.Lane), names[i], laneLine(l, time.Now()))
 		}
 		if doc.LanesUnknown != nil {
-			t.row("lanes", "unknown", advice.EndSQL(strings.ReplaceAll(*doc.LanesUnknown, "\n", "; ")))
+			t.row("lanes", "unknown", advice.EndSQL(advice.Parse(strings.ReplaceAll(*doc.LanesUnknown, "\n", "; "))).String())
 		}
 	})
 }

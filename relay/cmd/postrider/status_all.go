@@ -8,12 +8,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // statusesAtOnce is high because most of the time goes into waiting for Kafka, or watching for a stall.
@@ -38,7 +40,7 @@ func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 			completeStatus(in, s.Status)
 		}
 		if s.Reason != nil && c.format == "json" { // the table shortens it first
-			*s.Reason = in.Complete(*s.Reason)
+			*s.Reason = in.Complete(advice.Parse(*s.Reason)).String()
 		}
 	}
 	printed := c.print(map[string]any{"outboxes": statuses, "problems": c.messages(errs)}, func(t *table) {
@@ -46,9 +48,9 @@ func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 		for _, s := range statuses {
 			in := c.invocation()
 			in.Outbox = s.Name
-			reason := in.Complete(cut(strings.ReplaceAll(*cmp.Or(s.Reason, new("")), "\n", "; "), 200))
+			reason := in.Complete(advice.Parse(cut(strings.ReplaceAll(*cmp.Or(s.Reason, new("")), "\n", "; "), 200))).String()
 			if s.Health == ops.HealthFailing && len(s.StatesToRepair) > 0 {
-				reason += in.Complete("; see postrider events list --status " + strings.Join(s.StatesToRepair, ","))
+				reason += in.Complete(diagnosis.Say("; see ").Run("postrider events list --status " + strings.Join(s.StatesToRepair, ","))).String()
 			}
 			if s.Status == nil {
 				t.row(s.Name, s.Health, "-", "-", "-", "-", "-", reason)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
@@ -39,10 +39,10 @@ func traceCommand(c *cli) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
 		ctx := cmd.Context()
 		if o.EventID = strings.Join(ids, ""); (o.EventID == "") == (o.Filter.Key == "") {
-			return &usageError{thing: "trace", reason: "needs either an event id or --key", next: "find events with postrider events list"}
+			return diagnosis.Usage.New("trace", "needs either an event id or --key").Say("find events with ").Run("postrider events list")
 		}
 		if o.Filter.Limit < 1 {
-			return &usageError{thing: "--limit", reason: "must be at least 1"}
+			return diagnosis.Usage.New("--limit", "must be at least 1")
 		}
 		o.Inboxes = map[string]verify.Inbox{}
 		for _, text := range inboxes {
@@ -65,7 +65,7 @@ func traceCommand(c *cli) *cobra.Command {
 				})
 			}
 			for i := range traces {
-				traces[i].Waiting = c.suggest(traces[i].Waiting)
+				traces[i].Waiting = diagnosis.Say(c.suggest(traces[i].Waiting))
 			}
 			var doc any = traces
 			if o.EventID != "" {
@@ -94,12 +94,12 @@ func (c *cli) openInbox(ctx context.Context, text string) (group string, box ver
 	}
 	url, _, err = dburl.Normalize(url)
 	if err != nil || group == "" || !strings.Contains(url, ":") || strings.Contains(group, "://") {
-		return "", box, &usageError{thing: "--inbox", reason: "expects a group and a database URL", next: "use GROUP=URL, or GROUP=env:VARIABLE with that variable set"}
+		return "", box, diagnosis.Usage.New("--inbox", "expects a group and a database URL").Say("use GROUP=URL, or GROUP=env:VARIABLE with that variable set")
 	}
 	box.Engine, box.Dialect = db.EngineOf(url), store.DialectOf(url)
 	box.DB, box.Err = store.OpenDatabase(ctx, url, store.ExistingFile)
-	if setup := event.AsSetup(box.Err); setup != nil {
-		setup.Fix = "check --inbox"
+	if setup := diagnosis.As(box.Err); setup != nil {
+		setup.Fix = diagnosis.Say("check --inbox")
 	}
 	return group, box, nil
 }
@@ -129,8 +129,8 @@ func (c *cli) drawTrace(t *table, trace *verify.Trace) {
 		t.row("failed attempts", row.RetryCount)
 		c.lastErrorRows(t, deref(row.LastError), trace.EventID)
 	}
-	if trace.Waiting != "" {
-		t.row("waiting", trace.Waiting)
+	if trace.Waiting != nil {
+		t.row("waiting", trace.Waiting.String())
 	}
 	record := trace.Record.State
 	if len(trace.Record.Differences) > 0 {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
 )
@@ -47,7 +48,7 @@ func outputFormats(cmd *cobra.Command) []string {
 func checkTargetTopic(cmd *cobra.Command) error {
 	if topic, _ := cmd.Flags().GetString("to-topic"); topic != "" {
 		if _, failure := new(record.Router).Route(&event.Event{Topic: topic}); failure != nil {
-			return &usageError{thing: "--to-topic", reason: failure.Text, next: "correct the topic's name"}
+			return diagnosis.Usage.New("--to-topic", failure.Text).Say("correct the topic's name")
 		}
 	}
 	return nil

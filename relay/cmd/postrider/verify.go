@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
@@ -59,7 +60,7 @@ func verifyCommand(c *cli) *cobra.Command {
 
 func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 	if f.limit < 1 {
-		return &usageError{thing: "--limit", reason: "must be at least 1"}
+		return diagnosis.Usage.New("--limit", "must be at least 1")
 	}
 	inbox, err := f.openInbox(ctx, c)
 	if err != nil {
@@ -98,8 +99,8 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 
 func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *store.Target, outbox store.Outbox, report *verify.Report) (*ops.Repair, error) {
 	if report.Totals.Missing > int64(f.limit) {
-		return nil, &usageError{thing: "--repair", reason: fmt.Sprintf("%d events are missing, more than --limit", report.Totals.Missing),
-			next: "raise --limit, or repair shorter ranges, oldest first"}
+		return nil, diagnosis.Usage.New("--repair", fmt.Sprintf("%d events are missing, more than --limit", report.Totals.Missing)).
+			Say("raise --limit, or repair shorter ranges, oldest first")
 	}
 	var filter event.Filter
 	for _, missing := range report.Missing {
@@ -160,7 +161,7 @@ func drawReport(t *table, r *verify.Report) {
 	t.row(summary)
 	t.row(fmt.Sprintf("not findings: %d unsent, %d expired, %d compacted, %d replayed", r.Unsent, r.Expired, r.Compacted, r.Replayed))
 	for _, note := range r.Notes {
-		t.row(note)
+		t.row(note.String())
 	}
 	if r.Inbox != nil {
 		drawInbox(t, r.Inbox)
@@ -204,13 +205,13 @@ func (c *cli) check(ctx context.Context, cfg *store.Target, do func(*verify.Chec
 
 // indexAdvice names the index that would have avoided a statement timeout.
 func indexAdvice(ctx context.Context, err error, outbox store.Outbox, columns func(*sqlstore.Admin) string) error {
-	if ctx.Err() != nil || event.AsSetup(err) != nil {
+	if ctx.Err() != nil || diagnosis.As(err) != nil {
 		return err
 	}
 	err = tooSlow(err)
-	if slow := event.AsSetup(err); slow != nil {
+	if slow := diagnosis.As(err); slow != nil {
 		if table, failure := outbox.Table(ctx); failure == nil && columns(table.SQL()) != "" {
-			slow.Fix = fmt.Sprintf("check for locks on the table\non a large table, create an index on %s (%s), with CONCURRENTLY on PostgreSQL", table.SQL().Name, columns(table.SQL()))
+			slow.Fix = diagnosis.Say(fmt.Sprintf("check for locks on the table\non a large table, create an index on %s (%s), with CONCURRENTLY on PostgreSQL", table.SQL().Name, columns(table.SQL())))
 		}
 	}
 	return err

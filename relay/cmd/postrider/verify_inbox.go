@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
@@ -15,13 +16,13 @@ import (
 func (f *verifyFlags) openInbox(ctx context.Context, c *cli) (*verify.InboxOptions, error) {
 	switch {
 	case len(f.inboxes) == 0 && len(f.ignored) > 0:
-		return nil, &usageError{thing: "--ignore-type", reason: "needs --inbox"}
+		return nil, diagnosis.Usage.New("--ignore-type", "needs --inbox")
 	case len(f.inboxes) == 0:
 		return nil, nil
 	case len(f.inboxes) > 1:
-		return nil, &usageError{thing: "--inbox", reason: "is given more than once", next: "verify one group at a time"}
+		return nil, diagnosis.Usage.New("--inbox", "is given more than once").Say("verify one group at a time")
 	case f.repair:
-		return nil, &usageError{thing: "--repair", reason: "cannot be combined with --inbox", next: "it resends only what Kafka lacks; run it without --inbox"}
+		return nil, diagnosis.Usage.New("--repair", "cannot be combined with --inbox").Say("it resends only what Kafka lacks; run it without --inbox")
 	}
 	group, box, err := c.openInbox(ctx, f.inboxes[0])
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // lookalikes arrive with text copied from web pages or typed with an input method.
@@ -44,8 +46,8 @@ func explainLookalikes(problems Problems, text []byte) Problems {
 		where.Line, where.Column = i+1, at+1
 		explained[where.Line] = beforeValue.MatchString(string(runes[:at]))
 		if explained[where.Line] || failed[where.Line] {
-			found = append(found, Problem{Where: where, Reason: fmt.Sprintf("contains %s (%U)", lookalikes[runes[at]], runes[at]),
-				Next: "delete it or retype it as plain ASCII"})
+			found = append(found, ProblemAt(where, "", fmt.Sprintf("contains %s (%U)", lookalikes[runes[at]], runes[at]),
+				diagnosis.Say("delete it or retype it as plain ASCII")))
 		}
 	}
 	return append(slices.DeleteFunc(problems, func(p Problem) bool { return explained[p.Where.Line] }), found...)

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -32,7 +31,7 @@ type checker struct {
 func check(l *Loaded, o Options, before Problems) Problems {
 	c := &checker{Loaded: l, unread: map[string]bool{}, offline: o.Offline}
 	for _, p := range before {
-		c.unread[p.Key] = true
+		c.unread[p.Thing] = true
 	}
 	c.masks()
 	c.database()
@@ -61,7 +60,7 @@ func check(l *Loaded, o Options, before Problems) Problems {
 }
 
 // bad reports a key at the place its value came from, once.
-func (c *checker) bad(path, reason, next string) {
+func (c *checker) bad(path, reason string, next diagnosis.Text) {
 	if c.unread[path] {
 		return
 	}
@@ -69,7 +68,7 @@ func (c *checker) bad(path, reason, next string) {
 	if !where.given() {
 		where = Origin{}
 	}
-	c.problems = append(c.problems, Problem{Where: where, Key: path, Reason: reason, Next: next})
+	c.problems = append(c.problems, ProblemAt(where, path, reason, next))
 }
 
 // choice rejects a value that is not one of known.
@@ -85,18 +84,18 @@ func (c *checker) choice(path, value string, known []string) {
 	if near := spelling.Nearest(value, known); near != "" && near != value {
 		next = "did you mean " + near + "?"
 	}
-	c.bad(path, show(value)+" is not recognized", next)
+	c.bad(path, show(value)+" is not recognized", diagnosis.Say(next))
 }
 
 func within[T int | float64 | Size](c *checker, path string, value, low, high T) {
 	if value < low || value > high {
-		c.bad(path, fmt.Sprintf("%v is out of range", value), fmt.Sprintf("use %v to %v", low, high))
+		c.bad(path, fmt.Sprintf("%v is out of range", value), diagnosis.Say(fmt.Sprintf("use %v to %v", low, high)))
 	}
 }
 
 func (c *checker) duration(path string, value, low, high time.Duration) {
 	if value < low || value > high {
-		c.bad(path, formatDuration(value)+" is out of range", "use "+formatDuration(low)+" to "+formatDuration(high))
+		c.bad(path, formatDuration(value)+" is out of range", diagnosis.Say("use "+formatDuration(low)+" to "+formatDuration(high)))
 	}
 }
 
@@ -109,14 +108,14 @@ func (c *checker) masks() {
 	}
 	for path, value := range secrets {
 		if value.Reveal() == masked {
-			c.bad(path, "is the redacted value from `postrider config print`", "set the real secret")
+			c.bad(path, "is the redacted value from `postrider config print`", diagnosis.Say("set the real secret"))
 		}
 	}
 }
 
 func (c *checker) database() {
 	if _, err := hostpattern.Parse(c.Database.KnownAddresses); err != nil {
-		c.bad("database.known_addresses", err.Error(), `list production's hosts, such as [db2:5432, "*.prod.internal"]`)
+		c.bad("database.known_addresses", err.Error(), diagnosis.Say(`list production's hosts, such as [db2:5432, "*.prod.internal"]`))
 	}
 	url := c.Database.URL.Reveal()
 	if url == "" {
@@ -135,12 +134,12 @@ func (c *checker) database() {
 	if u.Scheme == "sqlite" {
 		for path, set := range map[string]bool{"database.user": c.Database.User != "", "database.password": !c.Database.Password.Empty()} {
 			if set {
-				c.bad(path, "SQLite has no users", "remove it")
+				c.bad(path, "SQLite has no users", diagnosis.Say("remove it"))
 			}
 		}
 	}
 	if !c.Database.Password.Empty() && c.Database.User == "" && u.User.Username() == "" && u.Scheme != "sqlite" {
-		c.bad("database.password", "has no user", "set database.user, or add the user to database.url")
+		c.bad("database.password", "has no user", diagnosis.Say("set database.user, or add the user to database.url"))
 	}
 }
 
@@ -150,14 +149,14 @@ func (c *checker) kafka(judge func(map[string]string) error) {
 		return
 	}
 	for _, err := range flatten(judge(c.Kafka.Reveal())) {
-		var setup *event.SetupError
+		var setup *diagnosis.Diagnosis
 		if errors.As(err, &setup) && strings.HasPrefix(setup.Thing, "kafka.") {
 			if setup.Thing == "kafka.bootstrap.servers" && c.Kafka["bootstrap.servers"].Empty() {
 				continue // whether it is needed, required decides
 			}
 			name, fix := strings.TrimPrefix(setup.Thing, "kafka."), setup.Fix
 			if origin := c.Origin(join("kafka", showKey(name))); origin.rank == rankProperties {
-				if fix == javaprops.UnrelatedKeyFix {
+				if fix.String() == javaprops.UnrelatedKeyFix {
 					text := "not a Kafka client property, ignored"
 					if name == "partitioner" {
 						text = c.ignoredPartitioner(c.Kafka[name].Reveal())
@@ -167,17 +166,17 @@ func (c *checker) kafka(judge func(map[string]string) error) {
 					continue
 				}
 				if strings.IndexAny(c.Kafka[name].Reveal(), `"'`) == 0 {
-					fix = "remove the quotes, which are part of the value in a properties file"
+					fix = diagnosis.Say("remove the quotes, which are part of the value in a properties file")
 				}
-				fix = cmp.Or(fix, "a value in the kafka section overrides the file")
+				fix = fix.Or(diagnosis.Say("a value in the kafka section overrides the file"))
 			}
 			if meant := kafkaSynonyms[spelling.Plain(name)]; meant != "" {
-				fix = "did you mean " + meant + "?"
+				fix = diagnosis.Say("did you mean " + meant + "?")
 			}
 			c.bad(join("kafka", showKey(name)), setup.Reason, fix)
 			continue
 		}
-		c.bad("kafka", err.Error(), "")
+		c.bad("kafka", err.Error(), nil)
 	}
 }
 
@@ -200,16 +199,16 @@ func flatten(err error) []error {
 func (c *checker) outbox() {
 	c.choice("outbox.preset", c.Outbox.Preset, Presets())
 	if reason := topicTrouble(c.Outbox.Name); reason != "" {
-		c.bad("outbox.name", "must be usable in a topic name: "+reason, "")
+		c.bad("outbox.name", "must be usable in a topic name: "+reason, nil)
 	} else if len(c.Outbox.Name) > 200 {
-		c.bad("outbox.name", "is longer than 200 characters", "")
+		c.bad("outbox.name", "is longer than 200 characters", nil)
 	}
 	if _, err := outbox.SplitTable(c.Outbox.Table); err != nil {
-		c.bad("outbox.table", err.Error(), "")
+		c.bad("outbox.table", err.Error(), nil)
 	}
 	if zone := c.Outbox.TimeZone; zone != "" {
 		if _, err := time.LoadLocation(zone); err != nil || zone == "Local" {
-			c.bad("outbox.time_zone", show(zone)+" is not an IANA time zone", "use a value such as UTC or Asia/Shanghai")
+			c.bad("outbox.time_zone", show(zone)+" is not an IANA time zone", diagnosis.Say("use a value such as UTC or Asia/Shanghai"))
 		}
 	}
 	c.scheduleMargin()
@@ -238,7 +237,7 @@ func (c *checker) record() {
 	c.choice("record.json", c.Record.JSON, []string{"auto", "keep", "compact"})
 	c.addedHeaders()
 	if c.Record.ContentType == "" {
-		c.bad("record.content_type", "is empty", "use a value such as "+record.DefaultContentType)
+		c.bad("record.content_type", "is empty", diagnosis.Say("use a value such as "+record.DefaultContentType))
 	}
 	c.deniedHeaders()
 	c.formats()
@@ -253,7 +252,7 @@ func (c *checker) output() {
 	_, port, err := net.SplitHostPort(c.HTTP.Listen)
 	n, numErr := strconv.Atoi(port)
 	if err != nil || numErr != nil || n < 0 || n > 65535 {
-		c.bad("http.listen", show(c.HTTP.Listen)+" is not an address", "use host:port, for example 127.0.0.1:8080 or :8080, or off")
+		c.bad("http.listen", show(c.HTTP.Listen)+" is not an address", diagnosis.Say("use host:port, for example 127.0.0.1:8080 or :8080, or off"))
 	}
 }
 
@@ -269,7 +268,7 @@ func (c *checker) required(paths []string) {
 			missing = c.Database.URL.Empty()
 		}
 		if k, ok := findKey(path); missing && ok && !c.unread["kafka"] && !c.unread["kafka_properties_file"] && !c.unread["database"] {
-			c.bad(path, "is not set", "set it in the file, as "+k.variable()+" or with --set "+path+"=…")
+			c.bad(path, "is not set", diagnosis.Say("set it in the file, as "+k.variable()+" or with --set "+path+"=…"))
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
@@ -13,7 +14,7 @@ func (c *checker) templates() {
 	switch {
 	case c.topicOnlyFromRow():
 	case c.Outbox.Columns.AggregateType == "" && !c.Origin("topic").given():
-		c.bad("topic", "uses ${aggregate_type} by default, but the table has no such column", "set topic to a topic name, or set outbox.columns.topic or outbox.columns.aggregate_type")
+		c.bad("topic", "uses ${aggregate_type} by default, but the table has no such column", diagnosis.Say("set topic to a topic name, or set outbox.columns.topic or outbox.columns.aggregate_type"))
 	default:
 		c.template("topic", c.Topic, true)
 	}
@@ -22,20 +23,20 @@ func (c *checker) templates() {
 	for i, r := range c.Routes {
 		path := fmt.Sprintf("routes[%d]", i)
 		if r.Topic == "" && !c.unread[path+".topic"] {
-			c.bad(path, "has no topic", "add topic: NAME to the route")
+			c.bad(path, "has no topic", diagnosis.Say("add topic: NAME to the route"))
 		} else {
 			c.template(path+".topic", r.Topic, true)
 		}
 		c.template(path+".key", r.Key, false)
 		if r.Partition != nil && *r.Partition < 0 {
-			c.bad(path+".partition", "cannot be negative", "remove it to partition by key")
+			c.bad(path+".partition", "cannot be negative", diagnosis.Say("remove it to partition by key"))
 		}
 		first, again := seen[r.Match]
 		switch {
 		case catchAll >= 0:
-			c.bad(path, fmt.Sprintf("is never reached: routes[%d] matches every event", catchAll), "move it up")
+			c.bad(path, fmt.Sprintf("is never reached: routes[%d] matches every event", catchAll), diagnosis.Say("move it up"))
 		case again:
-			c.bad(path, fmt.Sprintf("is never reached: routes[%d] matches the same events", first), "keep one")
+			c.bad(path, fmt.Sprintf("is never reached: routes[%d] matches the same events", first), diagnosis.Say("keep one"))
 		default:
 			seen[r.Match] = i
 		}
@@ -53,12 +54,12 @@ func (c *checker) template(path, text string, topic bool) {
 		}
 	}
 	if _, err := record.ParseTemplate(text); err != nil {
-		c.bad(path, err.Error(), "")
+		c.bad(path, err.Error(), nil)
 		return
 	}
 	if topic {
 		if reason := topicTrouble(text); reason != "" {
-			c.bad(path, reason, "")
+			c.bad(path, reason, nil)
 		}
 	}
 }
@@ -79,11 +80,11 @@ func (c *checker) variable(path, name string) bool {
 		if near := spelling.Nearest(name, names); near != "" {
 			next = "did you mean ${" + near + "}?"
 		}
-		c.bad(path, "unknown variable ${"+showKey(name)+"}", next)
+		c.bad(path, "unknown variable ${"+showKey(name)+"}", diagnosis.Say(next))
 		return false
 	}
 	if column == "" {
-		c.bad(path, "uses ${"+name+"}, but the table has no such column", "set outbox.columns."+name+" or remove the variable")
+		c.bad(path, "uses ${"+name+"}, but the table has no such column", diagnosis.Say("set outbox.columns."+name+" or remove the variable"))
 		return false
 	}
 	return true

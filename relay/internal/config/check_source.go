@@ -1,6 +1,9 @@
 package config
 
-import "github.com/postrider/postrider/relay/internal/event"
+import (
+	"github.com/postrider/postrider/internal/base/diagnosis"
+	"github.com/postrider/postrider/relay/internal/event"
+)
 
 // Values of relay.source, relay.after_send and relay.snapshot that concern the database's change log.
 const (
@@ -19,21 +22,21 @@ func (c *checker) source() {
 	c.choice("relay.source", r.Source, []string{"poll", SourceTail})
 	c.choice("relay.after_send", r.AfterSend, []string{"mark", "delete", AfterSendLeave})
 	if u, err := parseDatabaseURL(c.Database.URL.Reveal()); err == nil && u.Scheme == "sqlite" && r.Source == SourceTail {
-		c.bad("relay.source", "SQLite has no change log to tail", "use source: poll")
+		c.bad("relay.source", "SQLite has no change log to tail", diagnosis.Say("use source: poll"))
 	}
 	if c.LogOnly() && r.Source == "poll" {
 		c.bad("relay.after_send", "leave requires relay.source: tail, because polling cannot tell which rows were published",
-			"set relay.source: tail, or use after_send: mark")
+			diagnosis.Say("set relay.source: tail, or use after_send: mark"))
 	}
 	if c.LogOnly() && (r.Claim != event.ClaimLanes || r.Delivery != ExactlyOnce) {
 		c.bad("relay.after_send", "leave requires relay.claim: lanes and relay.delivery: exactly-once, because the log position is committed in Kafka transactions",
-			"use those settings, or after_send: mark")
+			diagnosis.Say("use those settings, or after_send: mark"))
 	}
 	if r.Snapshot == "" {
 		return
 	}
 	c.choice("relay.snapshot", r.Snapshot, []string{SnapshotInitial, SnapshotNever})
 	if !c.LogOnly() {
-		c.bad("relay.snapshot", "applies only to after_send: leave; the other modes publish every unsent row", "remove it")
+		c.bad("relay.snapshot", "applies only to after_send: leave; the other modes publish every unsent row", diagnosis.Say("remove it"))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/duration"
@@ -30,7 +31,7 @@ type decoder struct {
 }
 
 func (d *decoder) add(n *node, path, reason, next string) {
-	d.problems = append(d.problems, Problem{Where: n.origin, Key: path, Reason: reason, Next: next})
+	d.problems = append(d.problems, ProblemAt(n.origin, path, reason, diagnosis.Say(next)))
 }
 
 // decode reads n into v, the value at path.
@@ -195,19 +196,19 @@ func (d *decoder) unknown(path string, f field, known []string) {
 		known = append(known, outboxesKey)
 	}
 	full := join(path, showKey(f.key))
-	p := Problem{Where: f.origin, Key: full, Reason: "unknown key"}
+	p := ProblemAt(f.origin, full, "unknown key", nil)
 	if len(d.problems) > 10*maxProblems { // will not be listed; suggestions are slow
 		d.problems = append(d.problems, p)
 		return
 	}
 	if full == "discover" {
-		p.Next = "move it into an entry of outboxes"
+		p.Fix = diagnosis.Say("move it into an entry of outboxes")
 	} else if near := nearestKey(path, f.key, known); near != "" {
-		p.Next = "did you mean " + near + "?"
+		p.Fix = diagnosis.Say("did you mean " + near + "?")
 	} else if near := nearestPath(full); near != "" && strings.Contains(f.key, ".") {
-		p.Next = "did you mean " + near + "?"
+		p.Fix = diagnosis.Say("did you mean " + near + "?")
 	} else {
-		p.Next = "valid keys: " + strings.Join(known, ", ")
+		p.Fix = diagnosis.Say("valid keys: " + strings.Join(known, ", "))
 	}
 	d.problems = append(d.problems, p)
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // DevMarker begins the configuration file that postrider dev writes. It is stored, so it must not change.
@@ -73,8 +75,8 @@ func RecordSettings(o Options, databaseURL string) (yaml string, ignored []strin
 	}
 	apply(o.Flags...)
 	if list := root.remove(outboxesKey); list != nil && (list.kind != kindList || len(list.items) > 0) {
-		return "", nil, Problems{{Where: list.origin, Key: outboxesKey, Reason: "postrider dev runs only one outbox",
-			Next: "pass a file with the settings of one entry at its top level"}}
+		return "", nil, Problems{ProblemAt(list.origin, outboxesKey, "postrider dev runs only one outbox",
+			diagnosis.Say("pass a file with the settings of one entry at its top level"))}
 	}
 	ignored = append(ignored, root.keepRecordSettings()...)
 	// The checks of a mapping depend on the database and the mode.
@@ -121,11 +123,11 @@ func (n *node) keepRecordSettings() (removed []string) {
 func explainForDev(problems Problems) Problems {
 	for i, p := range problems {
 		switch {
-		case strings.Contains(p.Next, "schema_registry"):
-			problems[i].Next = "postrider dev has none; add --set " + p.Key + "=raw"
-		case p.Key == "relay.after_send", strings.Contains(p.Next, "after_send"):
-			problems[i].Next = "postrider dev only polls and marks, so the table needs a status or sent_at column\n" +
-				"for other modes, start the broker alone with postrider dev --no-relay, and give its address to a relay of your own"
+		case strings.Contains(p.Fix.String(), "schema_registry"):
+			problems[i].Fix = diagnosis.Say("postrider dev has none; add --set " + p.Thing + "=raw")
+		case p.Thing == "relay.after_send", strings.Contains(p.Fix.String(), "after_send"):
+			problems[i].Fix = diagnosis.Say("postrider dev only polls and marks, so the table needs a status or sent_at column\n" +
+				"for other modes, start the broker alone with postrider dev --no-relay, and give its address to a relay of your own")
 		}
 	}
 	return problems

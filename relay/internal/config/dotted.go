@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // nestDotted rewrites "relay.claim: rows" as nested mappings. It follows t, the type that n decodes
@@ -61,6 +63,6 @@ func (r *reader) insert(into *node, f field, path string) {
 		}
 		into.fields[i].value = &old
 	default:
-		r.add(f.origin, path, "duplicate key", "keep one")
+		r.add(f.origin, path, "duplicate key", diagnosis.Say("keep one"))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/text/reload"
 	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
@@ -65,7 +66,7 @@ func readEnviron(environ []string) *environment {
 func (e *environment) origin(name string) Origin { return Origin{Source: name, rank: rankEnviron} }
 
 func (e *environment) bad(name, key, reason, next string) {
-	e.problems = append(e.problems, Problem{Where: e.origin(name), Key: key, Reason: reason, Next: next})
+	e.problems = append(e.problems, ProblemAt(e.origin(name), key, reason, diagnosis.Say(next)))
 }
 
 // sort decides what one variable is.

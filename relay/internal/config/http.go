@@ -3,6 +3,7 @@ package config
 import (
 	"regexp"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/text/httpaddr"
 )
 
@@ -34,10 +35,10 @@ var httpHeaderName = regexp.MustCompile(`^[\w-]+$`)
 
 func (c *checker) console() {
 	if _, err := httpaddr.PathPrefix(c.HTTP.PathPrefix); err != nil {
-		c.bad("http.path_prefix", err.Error(), "use a path such as /outbox")
+		c.bad("http.path_prefix", err.Error(), diagnosis.Say("use a path such as /outbox"))
 	}
 	if _, err := httpaddr.ParseHosts(c.HTTP.AllowedHosts); err != nil {
-		c.bad("http.allowed_hosts", err.Error(), "use names such as outbox.example.com or *.example.com")
+		c.bad("http.allowed_hosts", err.Error(), diagnosis.Say("use names such as outbox.example.com or *.example.com"))
 	}
 	c.authProxy()
 }
@@ -49,17 +50,17 @@ func (c *checker) authProxy() {
 	}
 	const remedy = "list the proxy's addresses, such as 127.0.0.1 or 10.0.4.0/24"
 	if networks, err := httpaddr.ParseNetworks(proxy.Addresses); err != nil {
-		c.bad("http.auth.proxy.addresses", err.Error(), remedy)
+		c.bad("http.auth.proxy.addresses", err.Error(), diagnosis.Say(remedy))
 	} else if len(networks) == 0 {
-		c.bad("http.auth.proxy.addresses", "is not set", remedy)
+		c.bad("http.auth.proxy.addresses", "is not set", diagnosis.Say(remedy))
 	}
 	if !httpHeaderName.MatchString(proxy.UserHeader) {
-		c.bad("http.auth.proxy.user_header", show(proxy.UserHeader)+" is not a header name", "use a name such as X-Forwarded-User")
+		c.bad("http.auth.proxy.user_header", show(proxy.UserHeader)+" is not a header name", diagnosis.Say("use a name such as X-Forwarded-User"))
 	}
 	switch {
 	case proxy.RoleHeader == "" && (proxy.Viewers != defaults.Viewers || proxy.Operators != defaults.Operators):
-		c.bad("http.auth.proxy.role_header", "is required with viewers or operators", "name the header with the groups, or repeat user_header to list users")
+		c.bad("http.auth.proxy.role_header", "is required with viewers or operators", diagnosis.Say("name the header with the groups, or repeat user_header to list users"))
 	case proxy.RoleHeader != "" && !httpHeaderName.MatchString(proxy.RoleHeader):
-		c.bad("http.auth.proxy.role_header", show(proxy.RoleHeader)+" is not a header name", "use a name such as X-Forwarded-Groups")
+		c.bad("http.auth.proxy.role_header", show(proxy.RoleHeader)+" is not a header name", diagnosis.Say("use a name such as X-Forwarded-Groups"))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/internal/base/smallfile"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -41,7 +42,7 @@ type Options struct {
 	// Offline ignores the database, kafka and kafka_properties_file settings, for a command that connects to nothing.
 	Offline bool
 	// CheckKafka judges the kafka section, when there is one. Of the errors it joins, those that are
-	// *event.SetupError with a Thing "kafka.NAME" are shown at the place of that property.
+	// Diagnosis with a Thing "kafka.NAME" are shown at the place of that property.
 	CheckKafka func(properties map[string]string) error
 }
 
@@ -58,7 +59,7 @@ type Loaded struct {
 }
 
 // Load reads the sources, the file below the environment below the flags. Its error is Problems with
-// what is wrong (the first 50), or a *event.SetupError when there is no file to read.
+// what is wrong (the first 50), or a Diagnosis when there is no file to read.
 func Load(o Options) (*Loaded, error) {
 	root := &node{kind: kindMapping}
 	var problems Problems
@@ -79,7 +80,7 @@ func Load(o Options) (*Loaded, error) {
 		problems = append(problems, assign(root, a)...)
 	}
 	if o.Offline {
-		problems = slices.DeleteFunc(problems, func(p Problem) bool { return isConnection(p.Key) })
+		problems = slices.DeleteFunc(problems, func(p Problem) bool { return isConnection(p.Thing) })
 	}
 
 	s := sources{Options: o, env: env}
@@ -114,8 +115,8 @@ func (s sources) build(root *node, v variant, before Problems) (*Loaded, Problem
 	l, d := s.decode(root, v)
 	problems := slices.Concat(d.problems, check(l, s.Options, slices.Concat(before, d.problems)))
 	for i, p := range problems {
-		if hint := d.hints[p.Key]; hint != "" {
-			problems[i].Next = hint
+		if hint := d.hints[p.Thing]; hint != "" {
+			problems[i].Fix = diagnosis.Say(hint)
 		}
 	}
 	return l, problems
@@ -209,12 +210,12 @@ func readFile(o Options) ([]byte, error) {
 }
 
 func fileError(name string, err error) error {
-	e := &event.SetupError{Kind: event.SetupUsage, Thing: "configuration file " + name, Reason: fileTrouble(err)}
+	e := diagnosis.Usage.New("configuration file "+name, fileTrouble(err))
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		e.Kind, e.Fix = event.SetupNotFound, "create one with: postrider config init "+shellquote.Operand(name)
+		e.Kind, e.Fix = diagnosis.NotFound, diagnosis.Say("create one with: ").Run("postrider config init "+shellquote.Operand(name))
 	case errors.Is(err, os.ErrPermission):
-		e.Kind, e.Fix = event.SetupPermission, "grant this user read access"
+		e.Kind, e.Fix = diagnosis.Permission, diagnosis.Say("grant this user read access")
 	}
 	return e
 }
@@ -230,7 +231,7 @@ func loadFile(root *node, name string, text []byte) Problems {
 		*root = *r.nestDotted(n, fileType, "")
 	case kindNull: // an empty file, or one that was reported
 	default:
-		r.add(n.origin, "", "must contain a mapping of keys, not "+n.kind.String(), "see postrider config init")
+		r.add(n.origin, "", "must contain a mapping of keys, not "+n.kind.String(), diagnosis.Say("see ").Run("postrider config init"))
 	}
 	return r.problems
 }
@@ -243,11 +244,11 @@ func readFlags(flags []Flag) (out []assignment, problems Problems) {
 		}
 		k, ok := findKey(f.Key)
 		if !ok {
-			p := Problem{Where: origin, Key: shown, Reason: "unknown key"}
+			p := ProblemAt(origin, shown, "unknown key", nil)
 			if near := nearestPath(f.Key); near != "" {
-				p.Next = "did you mean " + near + "?"
+				p.Fix = diagnosis.Say("did you mean " + near + "?")
 			} else {
-				p.Next = "`postrider config init --annotated` lists the keys"
+				p.Fix = diagnosis.Say("`postrider config init --annotated` lists the keys")
 			}
 			problems = append(problems, p)
 			continue
@@ -277,7 +278,7 @@ func assign(root *node, a assignment) (problems Problems) {
 		r := &reader{source: a.origin.Source, rank: a.origin.rank}
 		if value = r.nestDotted(r.read([]byte(a.value)), a.key.typ, a.key.String()); len(r.problems) > 0 {
 			for _, p := range r.problems {
-				p.Key = strings.TrimSuffix(join(a.key.String(), strings.TrimPrefix(p.Key, a.key.String()+".")), ".")
+				p.Thing = strings.TrimSuffix(join(a.key.String(), strings.TrimPrefix(p.Thing, a.key.String()+".")), ".")
 				problems = append(problems, p)
 			}
 			return problems
@@ -291,7 +292,7 @@ func assign(root *node, a assignment) (problems Problems) {
 		}
 	}
 	for _, old := range root.set(a.key.path, value) {
-		problems = append(problems, Problem{Where: old.origin, Key: a.key.path[0], Reason: "must be a mapping of keys, not " + old.kind.String()})
+		problems = append(problems, ProblemAt(old.origin, a.key.path[0], "must be a mapping of keys, not "+old.kind.String(), nil))
 	}
 	return problems
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // load writes text to postrider.yaml and loads it; problems name the file as f.yaml.
@@ -253,9 +253,9 @@ func TestLoad_Anchors(t *testing.T) {
 func TestLoad_NoFile(t *testing.T) {
 	t.Parallel()
 	_, err := config.Load(config.Options{File: filepath.Join(t.TempDir(), "none.yaml")})
-	setup := event.AsSetup(err)
+	setup := diagnosis.As(err)
 	require.NotNil(t, setup)
-	require.Equal(t, event.SetupNotFound, setup.Kind)
+	require.Equal(t, diagnosis.NotFound, setup.Kind)
 	require.Contains(t, setup.Error(), "none.yaml: does not exist; create one with: postrider config init")
 
 	_, err = config.Load(config.Options{File: t.TempDir()})
@@ -274,10 +274,10 @@ func TestLoad_CheckKafka(t *testing.T) {
 	judge := func(p map[string]string) error {
 		given = p
 		return errors.Join(
-			&event.SetupError{Thing: "kafka.linger.sm", Reason: "is not a property", Fix: "did you mean linger.ms?"},
-			errors.Join(errors.New("two and"), &event.SetupError{Thing: "kafka.acks", Reason: "must be all"}),
-			&event.SetupError{Thing: "kafka.sasl.mechanism", Reason: "is missing"},
-			&event.SetupError{Thing: "kafka.bootstrap.servers", Reason: "is missing"})
+			&diagnosis.Diagnosis{Thing: "kafka.linger.sm", Reason: "is not a property", Fix: diagnosis.Say("did you mean linger.ms?")},
+			errors.Join(errors.New("two and"), &diagnosis.Diagnosis{Thing: "kafka.acks", Reason: "must be all"}),
+			&diagnosis.Diagnosis{Thing: "kafka.sasl.mechanism", Reason: "is missing"},
+			&diagnosis.Diagnosis{Thing: "kafka.bootstrap.servers", Reason: "is missing"})
 	}
 	_, got := load(t, "kafka:\n  client.rack: [a, b]\n  linger.sm: 5\n  client.id:\n", config.Options{
 		CheckKafka: judge, Environ: []string{"POSTRIDER_KAFKA_ACKS=1"},

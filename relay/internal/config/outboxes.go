@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db/unique"
 )
 
@@ -77,17 +78,17 @@ var fileType = func() reflect.Type {
 func (s sources) loadOutboxes(shared, list *node, before Problems) (*Loaded, Problems) {
 	l, problems := s.build(shared, variant{tenant: sampleTenant}, before)
 	problems = slices.DeleteFunc(problems, func(p Problem) bool { // an entry reports the others, unless it overrides them
-		section, _, _ := strings.Cut(p.Key, ".")
+		section, _, _ := strings.Cut(p.Thing, ".")
 		return !slices.Contains(processSections, section)
 	})
-	bad := Problem{Where: list.origin, Key: outboxesKey}
+	bad := ProblemAt(list.origin, outboxesKey, "", nil)
 	switch {
 	case list.kind == kindNull || list.kind == kindList && len(list.items) == 0:
-		bad.Reason, bad.Next = "is empty", "add an entry, or remove the key to run the top-level settings as one outbox"
+		bad.Reason, bad.Fix = "is empty", diagnosis.Say("add an entry, or remove the key to run the top-level settings as one outbox")
 	case list.kind != kindList:
-		bad.Reason, bad.Next = "must be a list, not "+list.kind.String(), "begin each entry with -, as in - outbox: {name: shop}"
+		bad.Reason, bad.Fix = "must be a list, not "+list.kind.String(), diagnosis.Say("begin each entry with -, as in - outbox: {name: shop}")
 	case len(list.items) > MaxOutboxes:
-		bad.Reason, bad.Next = fmt.Sprintf("has %d entries, and the limit is %d", len(list.items), MaxOutboxes), "split them over several deployments"
+		bad.Reason, bad.Fix = fmt.Sprintf("has %d entries, and the limit is %d", len(list.items), MaxOutboxes), diagnosis.Say("split them over several deployments")
 	}
 	if bad.Reason != "" {
 		return l, append(problems, bad)
@@ -103,7 +104,7 @@ func (s sources) loadOutboxes(shared, list *node, before Problems) (*Loaded, Pro
 		}
 		if len(found) == 0 && e.Discover == (Discover{}) {
 			if c := accepted.Add(e.claims()); c != nil {
-				found = append(found, Problem{Key: c.Key, Reason: c.Reason, Next: c.Fix})
+				found = append(found, ProblemAt(Origin{}, c.Key, c.Reason, diagnosis.Say(c.Fix)))
 			}
 		}
 		if len(found) == 0 {
@@ -127,12 +128,12 @@ func (s sources) loadOutboxes(shared, list *node, before Problems) (*Loaded, Pro
 
 func (s sources) loadEntry(shared, item *node, before Problems) (e OutboxEntry, problems Problems) {
 	if item.kind != kindMapping {
-		return e, Problems{{Reason: "must be a mapping of keys, not " + item.kind.String(), Next: "use - outbox: {name: shop}"}}
+		return e, Problems{ProblemAt(Origin{}, "", "must be a mapping of keys, not "+item.kind.String(), diagnosis.Say("use - outbox: {name: shop}"))}
 	}
 	e, own := OutboxEntry{shared: shared, sources: &s}, item.inEntry()
 	for _, section := range append([]string{outboxesKey}, processSections...) {
 		if n := own.remove(section); n != nil {
-			problems = append(problems, Problem{Where: n.origin, Key: section, Reason: "applies to the whole process", Next: "move it to the top level"})
+			problems = append(problems, ProblemAt(n.origin, section, "applies to the whole process", diagnosis.Say("move it to the top level")))
 		}
 	}
 	v := variant{listed: true}
@@ -142,7 +143,7 @@ func (s sources) loadEntry(shared, item *node, before Problems) (e OutboxEntry, 
 			d.fields("discover", n, reflect.ValueOf(&e.Discover).Elem())
 		}
 		if problems = append(problems, d.problems...); len(d.problems) == 0 && (e.Discover.Schemas == "") == (e.Discover.Databases == "") {
-			problems = append(problems, Problem{Where: n.origin, Key: "discover", Reason: "needs either schemas or databases", Next: `use discover: {schemas: "tenant_*"}`})
+			problems = append(problems, ProblemAt(n.origin, "discover", "needs either schemas or databases", diagnosis.Say(`use discover: {schemas: "tenant_*"}`)))
 		}
 		v.tenant = sampleTenant
 	}
@@ -162,7 +163,7 @@ func (s sources) loadEntry(shared, item *node, before Problems) (e OutboxEntry, 
 		problems = e.checkDiscovery()
 	}
 	if len(problems) == 0 && !e.Origin("outbox.name").given() { // more likely a stray dash than a wish for the default
-		problems = Problems{{Key: "outbox.name", Reason: "is required in a list", Next: "name the outbox, or remove the - if these keys belong to the entry above"}}
+		problems = Problems{ProblemAt(Origin{}, "outbox.name", "is required in a list", diagnosis.Say("name the outbox, or remove the - if these keys belong to the entry above"))}
 	}
 	return e, problems
 }
@@ -180,7 +181,7 @@ func placeInEntry(problems Problems, path string, where Origin) Problems {
 		} else if !p.Where.entry {
 			continue
 		}
-		problems[i].Key = strings.TrimSuffix(join(path, p.Key), ".")
+		problems[i].Thing = strings.TrimSuffix(join(path, p.Thing), ".")
 	}
 	return problems
 }

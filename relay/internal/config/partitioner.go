@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/record/partitioner"
 )
 
@@ -23,7 +24,7 @@ func (c *checker) partitioner() {
 	const key = "record.partitioner"
 	name := cmp.Or(c.Record.Partitioner, string(partitioner.Murmur2))
 	if meant := string(otherPartitionerNames[strings.ToLower(name)]); meant != "" && meant != name {
-		c.bad(key, show(name)+" is not recognized", "did you mean "+meant+"?")
+		c.bad(key, show(name)+" is not recognized", diagnosis.Say("did you mean "+meant+"?"))
 		return
 	}
 	var known []string

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // Origin says where a value came from.
@@ -46,29 +48,42 @@ func (o Origin) weakerThan(other Origin) bool {
 	return o.rank < other.rank
 }
 
-// Problem is one thing that is wrong with the configuration. No part of it holds a secret.
+// Problem is a diagnosis of the configuration, at the place that it is about. Thing is the key's path, and is empty
+// when the trouble is not with one key. No part of it holds a secret.
 type Problem struct {
-	Where  Origin
-	Key    string // the key's path; empty when the trouble is not with one key
-	Reason string
-	Next   string // the next step; may be empty
+	Where Origin
+	diagnosis.Diagnosis
 }
 
-// Error is one line: where, key, reason, next step.
-func (p Problem) Error() string {
-	var b strings.Builder
-	if where := p.Where.String(); where != "" {
-		b.WriteString(where + ": ")
-	}
-	if p.Key != "" && !strings.HasSuffix(p.Where.Source, " "+p.Key) {
-		b.WriteString(p.Key + ": ")
-	}
-	b.WriteString(p.Reason)
-	if p.Next != "" {
-		b.WriteString("; " + p.Next)
-	}
-	return b.String()
+// ProblemAt returns a Problem. key and fix may be empty.
+func ProblemAt(where Origin, key, reason string, fix diagnosis.Text) Problem {
+	return Problem{where, diagnosis.Diagnosis{Thing: key, Reason: reason, Fix: fix}}
 }
+
+// Cause returns the place, the key and the reason.
+func (p Problem) Cause() string {
+	if strings.HasSuffix(p.Where.Source, " "+p.Thing) {
+		p.Thing = ""
+	}
+	if where := p.Where.String(); where != "" {
+		return where + ": " + p.Diagnosis.Cause()
+	}
+	return p.Diagnosis.Cause()
+}
+
+// Message adds the next step to Cause.
+func (p Problem) Message() diagnosis.Text {
+	if p.Fix == nil {
+		return diagnosis.Say(p.Cause())
+	}
+	return diagnosis.Say(p.Cause() + "; ").Then(p.Fix)
+}
+
+// Error returns Message as a string.
+func (p Problem) Error() string { return p.Message().String() }
+
+// Equal reports whether two problems are the same.
+func (p Problem) Equal(other Problem) bool { return p.Where == other.Where && p.Diagnosis.Error() == other.Diagnosis.Error() }
 
 // Problems is every problem of a configuration, in the order of the sources. As an error it is one
 // line a problem.
@@ -96,9 +111,9 @@ func (ps Problems) sorted() Problems {
 		}
 		return cmp.Or(cmp.Compare(ra, rb), cmp.Compare(a.Where.Line, b.Where.Line),
 			cmp.Compare(a.Where.Column, b.Where.Column), cmp.Compare(a.Where.Source, b.Where.Source),
-			cmp.Compare(a.Key, b.Key))
+			cmp.Compare(a.Thing, b.Thing))
 	})
-	return slices.Compact(ps)
+	return slices.CompactFunc(ps, Problem.Equal)
 }
 
 const maxProblems = 50
@@ -108,8 +123,7 @@ func (ps Problems) capped() Problems {
 	if len(ps) <= maxProblems+1 {
 		return ps
 	}
-	return append(ps[:maxProblems], Problem{
-		Reason: fmt.Sprintf("%d more problems not shown", len(ps)-maxProblems),
-		Next:   "check that this is a Postrider configuration file",
-	})
+	return append(ps[:maxProblems], ProblemAt(Origin{}, "",
+		fmt.Sprintf("%d more problems not shown", len(ps)-maxProblems),
+		diagnosis.Say("check that this is a Postrider configuration file")))
 }

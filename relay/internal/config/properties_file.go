@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/text/envref"
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
 )
@@ -53,7 +54,7 @@ func (l *Loaded) mergeKafkaFile(d *decoder) {
 	values, text, err := readProperties(l.KafkaPropertiesFile)
 	if err != nil {
 		const key = "kafka_properties_file"
-		d.problems = append(d.problems, Problem{Where: l.Origin(key), Key: key, Reason: "the file " + err.Error()})
+		d.problems = append(d.problems, ProblemAt(l.Origin(key), key, "the file "+err.Error(), nil))
 		return
 	}
 	file := &propertiesFile{environ: d.environ}
@@ -68,10 +69,10 @@ func (l *Loaded) mergeKafkaFile(d *decoder) {
 		case section.overrides(name):
 		case strings.HasPrefix(name, "config.providers"):
 		case name == "username" || name == "password":
-			d.problems = append(d.problems, Problem{Where: origin, Key: key, Reason: "is outside sasl.jaas.config",
-				Next: `end the previous line with \ and no space after it`})
+			d.problems = append(d.problems, ProblemAt(origin, key, "is outside sasl.jaas.config",
+				diagnosis.Say(`end the previous line with \ and no space after it`)))
 		case strings.ContainsFunc(name, func(r rune) bool { return lookalikes[r] != "" }):
-			d.problems = append(d.problems, Problem{Where: origin, Reason: "a key contains an invisible or typographic character", Next: "retype the line as plain ASCII"})
+			d.problems = append(d.problems, ProblemAt(origin, "", "a key contains an invisible or typographic character", diagnosis.Say("retype the line as plain ASCII")))
 		case !propertyKey.MatchString(name): // may be part of a secret, so it is not shown
 			l.Notices = append(l.Notices, origin.String()+": not a Kafka client property, ignored")
 		case name == "group.instance.id" || name == "group.protocol" || name == "transactional.id":
@@ -79,7 +80,7 @@ func (l *Loaded) mergeKafkaFile(d *decoder) {
 		default:
 			value, err := file.resolve(values, name)
 			if err != nil {
-				d.problems = append(d.problems, Problem{Where: origin, Key: key, Reason: err.Error()})
+				d.problems = append(d.problems, ProblemAt(origin, key, err.Error(), nil))
 			}
 			d.warnLiteral(key, &node{origin: origin}, providerReference.ReplaceAllString(values[name], " "))
 			secret := NewSecret(value)

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 )
@@ -46,7 +46,7 @@ func loadProperties(t *testing.T, text, yaml string, environ ...string) (*config
 			_, problems, _ := settings.Parse(properties)
 			var errs []error
 			for _, p := range problems {
-				errs = append(errs, &event.SetupError{Thing: "kafka." + p.Property, Reason: p.Reason, Fix: p.Fix})
+				errs = append(errs, &diagnosis.Diagnosis{Thing: "kafka." + p.Thing, Reason: p.Reason, Fix: p.Fix})
 			}
 			return errors.Join(errs...)
 		},

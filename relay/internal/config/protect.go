@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -42,20 +43,20 @@ func (c *checker) fieldRules() {
 	for i, r := range c.Protect.Rules {
 		path := fmt.Sprintf("protect.rules[%d]", i)
 		if err := r.Validate(); err != nil {
-			c.bad(path, err.Error(), "")
+			c.bad(path, err.Error(), nil)
 			continue
 		}
 		if r.EventType != "*" && c.Outbox.Columns.EventType == "" {
-			c.bad(path+".event_type", "never matches, because the table has no event type", `set outbox.columns.event_type, or use "*"`)
+			c.bad(path+".event_type", "never matches, because the table has no event type", diagnosis.Say(`set outbox.columns.event_type, or use "*"`))
 		}
 		if len(r.Encrypt) > 0 && c.Protect.EncryptionKeyFile == "" {
-			c.bad(path+".encrypt", "needs protect.encryption_key_file", "create one with postrider keys create FILE")
+			c.bad(path+".encrypt", "needs protect.encryption_key_file", diagnosis.Say("create one with postrider keys create FILE"))
 		}
 		if len(r.Hash) > 0 && c.Protect.HashKeyFile == "" {
-			c.bad(path+".hash", "needs protect.hash_key_file", "create one with postrider keys create --hash FILE")
+			c.bad(path+".hash", "needs protect.hash_key_file", diagnosis.Say("create one with postrider keys create --hash FILE"))
 		}
 		for _, column := range columnsCopying(copies, protect.Rule{EventType: r.EventType, Mask: slices.Concat(r.Mask, r.Hash, r.Encrypt)}) {
-			c.bad(path, "protects a field that "+column+" would publish in clear", "map that key to another field, or protect the field in the writer")
+			c.bad(path, "protects a field that "+column+" would publish in clear", diagnosis.Say("map that key to another field, or protect the field in the writer"))
 		}
 		// Moving a field from the payload to a header can be intended.
 		for _, column := range columnsCopying(copies, protect.Rule{EventType: r.EventType, Keep: r.Keep, Drop: r.Drop}) {

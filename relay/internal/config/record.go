@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/decode/cloudevents"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
@@ -66,15 +67,15 @@ func (c *checker) deniedHeaders() {
 	for i, name := range c.Record.Headers.Deny {
 		switch path := fmt.Sprintf("record.headers.deny[%d]", i); {
 		case strings.TrimSpace(name) == "":
-			c.bad(path, "is empty", "name a header")
+			c.bad(path, "is empty", diagnosis.Say("name a header"))
 		case credential.OtherSyntax(name):
-			c.bad(path, show(name)+" is not a supported pattern", `use * for any text and ? for one character, as in "x-*-key"`)
+			c.bad(path, show(name)+" is not a supported pattern", diagnosis.Say(`use * for any text and ? for one character, as in "x-*-key"`))
 		}
 	}
 	c.Record.Headers.Deny = credential.Expand(c.Record.Headers.Deny)
 	for i, name := range c.Record.Headers.Allow {
 		if strings.TrimSpace(name) == "" || strings.ContainsAny(name, "*?,") {
-			c.bad(fmt.Sprintf("record.headers.allow[%d]", i), show(name)+" is not the name of one header", "list each header by its whole name")
+			c.bad(fmt.Sprintf("record.headers.allow[%d]", i), show(name)+" is not the name of one header", diagnosis.Say("list each header by its whole name"))
 		}
 	}
 }
@@ -85,11 +86,11 @@ func (c *checker) addedHeaders() {
 		path := fmt.Sprintf("record.headers.add[%d]", i)
 		switch {
 		case h.Name == "":
-			c.bad(path, "has no name", `use {name: eventType, value: "${event_type}"}`)
+			c.bad(path, "has no name", diagnosis.Say(`use {name: eventType, value: "${event_type}"}`))
 		case h.Column != "" && h.Value != "":
-			c.bad(path, "has both a value and a column", "remove one of them")
+			c.bad(path, "has both a value and a column", diagnosis.Say("remove one of them"))
 		case h.Column == "" && slices.Contains(taken, h.Name): // a column may repeat a name, as in Debezium
-			c.bad(path+".name", "the record already has the header "+show(h.Name), "use another name")
+			c.bad(path+".name", "the record already has the header "+show(h.Name), diagnosis.Say("use another name"))
 		}
 		taken = append(taken, h.Name)
 		c.template(path+".value", h.Value, false)
@@ -102,15 +103,15 @@ func (c *checker) cloudEvents() {
 		return
 	}
 	if r.Envelope != record.EnvelopeNone {
-		c.bad("record.envelope", "cannot be combined with record.profile: "+r.Profile, "use none")
+		c.bad("record.envelope", "cannot be combined with record.profile: "+r.Profile, diagnosis.Say("use none"))
 	}
 	if err := cloudevents.Check("source", r.Source); r.Source != "" && err != nil {
-		c.bad("record.source", err.Error(), "use a value such as /orders or urn:shop:orders")
+		c.bad("record.source", err.Error(), diagnosis.Say("use a value such as /orders or urn:shop:orders"))
 	} else {
 		c.portableAttribute("record.source", "source", r.Source)
 	}
 	if err := cloudevents.Check("datacontenttype", r.ContentType); r.ContentType != "" && err != nil {
-		c.bad("record.content_type", err.Error(), "use a value such as "+record.DefaultContentType)
+		c.bad("record.content_type", err.Error(), diagnosis.Say("use a value such as "+record.DefaultContentType))
 	}
 	sample := &event.Event{ID: "a", AggregateType: "a", AggregateID: "a", Type: "a", Key: new("a")}
 	for i, h := range r.Headers.Add {
@@ -121,9 +122,9 @@ func (c *checker) cloudEvents() {
 		}
 		path := fmt.Sprintf("record.headers.add[%d]", i)
 		if cloudevents.Reserved(name) {
-			c.bad(path, show(h.Name)+" is set by the relay", "remove it")
+			c.bad(path, show(h.Name)+" is set by the relay", diagnosis.Say("remove it"))
 		} else if err := cloudevents.Check(name, value.Expand(sample)); err != nil {
-			c.bad(path, show(h.Name)+" "+err.Error(), "correct or remove it")
+			c.bad(path, show(h.Name)+" "+err.Error(), diagnosis.Say("correct or remove it"))
 		} else if text, static := value.Static(); static {
 			c.portableAttribute(path, name, text)
 		}

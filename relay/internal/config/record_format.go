@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/text/profile"
@@ -133,12 +134,12 @@ func (r *Record) renamer() func(string) string {
 func (c *checker) formats() {
 	r := &c.Record
 	if max(len(r.columns()), len(r.Value.Fields)) > maxPlacements || len(r.RenameTopics) > maxRenames {
-		c.bad("record", fmt.Sprintf("names more than %d columns or has more than %d entries in rename_topics", maxPlacements, maxRenames), "")
+		c.bad("record", fmt.Sprintf("names more than %d columns or has more than %d entries in rename_topics", maxPlacements, maxRenames), nil)
 		return
 	}
 	c.format("record.key", r.Key.Format, r.Key.Subject)
 	if r.Key.Version < 0 {
-		c.bad("record.key.version", "is negative", "use a version of the key's subject, or 0")
+		c.bad("record.key.version", "is negative", diagnosis.Say("use a version of the key's subject, or 0"))
 	}
 	c.format("record.value", r.Value.Format, r.Value.Subject)
 	c.choice("record.headers.format", r.Headers.Format, connectFormats)
@@ -152,15 +153,15 @@ func (c *checker) formats() {
 	}
 	for _, column := range r.columns() {
 		if strings.ContainsAny(strings.TrimSuffix(column.spec, "?"), ",?\x00\n\r") || column.spec == "?" || len(column.spec) > maxColumns {
-			c.bad(column.path, "is not a column name", `use a name, or "name?" for a column that may be missing`)
+			c.bad(column.path, "is not a column name", diagnosis.Say(`use a name, or "name?" for a column that may be missing`))
 		}
 	}
 	if strings.HasPrefix(r.Profile, "cloudevents") &&
 		(r.Headers.Format != formatRaw || len(r.Headers.Omit) > 0 || slices.ContainsFunc(r.Headers.Add, func(h Header) bool { return h.Column != "" })) {
-		c.bad("record.profile", "CloudEvents define their own headers", "remove record.headers.format, record.headers.omit and headers from columns")
+		c.bad("record.profile", "CloudEvents define their own headers", diagnosis.Say("remove record.headers.format, record.headers.omit and headers from columns"))
 	}
 	if r.Profile == record.ProfileCloudEventsStructured && slices.Contains([]string{"json", "json-with-schema", "connect-avro", "avro"}, r.Value.Format) {
-		c.bad("record.value.format", "would encode a structured CloudEvent a second time", "remove it, or use record.profile: "+record.ProfileCloudEventsBinary)
+		c.bad("record.value.format", "would encode a structured CloudEvent a second time", diagnosis.Say("remove it, or use record.profile: "+record.ProfileCloudEventsBinary))
 	}
 	if r.Profile == record.ProfileCloudEventsStructured && len(r.Value.Fields) > 0 {
 		c.Notices = append(c.Notices, "record.value.fields: wraps the structured CloudEvent, so CloudEvents SDKs and the Go consumer reject the records; "+
@@ -174,9 +175,9 @@ func (c *checker) format(path, format, subject string) {
 	c.template(path+".subject", strings.ReplaceAll(subject, "${topic}", "-"), false)
 	switch {
 	case subject == "":
-		c.bad(path+".subject", "is empty", `use a template such as "${topic}-value"`)
+		c.bad(path+".subject", "is empty", diagnosis.Say(`use a template such as "${topic}-value"`))
 	case slices.Contains(registryFormats, format) && c.SchemaRegistry.URL == "" && !c.offline:
-		c.bad(path+".format", format+" needs a schema registry", "set schema_registry.url")
+		c.bad(path+".format", format+" needs a schema registry", diagnosis.Say("set schema_registry.url"))
 	}
 }
 
@@ -186,15 +187,15 @@ func (c *checker) valueFields() {
 	c.choice("record.value.bytes", v.Bytes, []string{"convert", "keep"})
 	c.template("record.value.name", v.Name, false)
 	if (v.Payload != "text" || len(v.Fields) > 0) && slices.Contains([]string{formatRaw, "avro", "json-schema"}, v.Format) {
-		c.bad("record.value.format", v.Format+" takes the payload as it is", "remove record.value.payload and record.value.fields, or use json, json-with-schema or connect-avro")
+		c.bad("record.value.format", v.Format+" takes the payload as it is", diagnosis.Say("remove record.value.payload and record.value.fields, or use json, json-with-schema or connect-avro"))
 	}
 	taken := []string{"payload"}
 	for i, f := range v.Fields {
 		switch path := fmt.Sprintf("record.value.fields[%d]", i); {
 		case f.Name == "" || f.Column == "":
-			c.bad(path, "needs a name and a column", "use {name: eventType, column: type}")
+			c.bad(path, "needs a name and a column", diagnosis.Say("use {name: eventType, column: type}"))
 		case slices.Contains(taken, f.Name):
-			c.bad(path+".name", "the value already has the field "+show(f.Name), "use another name")
+			c.bad(path+".name", "the value already has the field "+show(f.Name), diagnosis.Say("use another name"))
 		}
 		taken = append(taken, f.Name)
 	}
@@ -204,7 +205,7 @@ func (c *checker) renames() {
 	for i, rule := range c.Record.RenameTopics {
 		path := fmt.Sprintf("record.rename_topics[%d]", i)
 		if rule.Match == "" || rule.To == "" || len(rule.Match)+len(rule.To) > maxPattern {
-			c.bad(path, fmt.Sprintf("needs match and to, of at most %d bytes together", maxPattern), `use {match: "(.*)Event", to: "events.${1}"}`)
+			c.bad(path, fmt.Sprintf("needs match and to, of at most %d bytes together", maxPattern), diagnosis.Say(`use {match: "(.*)Event", to: "events.${1}"}`))
 			continue
 		}
 		pattern, err := regexp.Compile(rule.Match)
@@ -212,13 +213,13 @@ func (c *checker) renames() {
 			_, err = regexp.Compile("^(?:" + rule.Match + ")$") // \Q can quote the rest
 		}
 		if err != nil {
-			c.bad(path+".match", fmt.Sprintf("is not a regular expression: %.200q", err), "use RE2 syntax, which has no lookaround and no backreferences")
+			c.bad(path+".match", fmt.Sprintf("is not a regular expression: %.200q", err), diagnosis.Say("use RE2 syntax, which has no lookaround and no backreferences"))
 			continue
 		}
 		for _, reference := range groupReference.FindAllStringSubmatch(rule.To, -1) {
 			name := reference[1] + reference[2]
 			if n, err := strconv.Atoi(name); (err != nil || n > pattern.NumSubexp()) && pattern.SubexpIndex(name) < 0 {
-				c.bad(path+".to", "match has no group "+show(name), "refer to a group as ${1} or ${name}")
+				c.bad(path+".to", "match has no group "+show(name), diagnosis.Say("refer to a group as ${1} or ${name}"))
 			}
 		}
 	}
@@ -234,18 +235,18 @@ func (c *checker) schemaRegistry() {
 	for _, address := range addresses {
 		switch u, err := url.Parse(address); {
 		case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
-			c.bad("schema_registry.url", "is not an HTTP or HTTPS URL", "use a value such as https://registry:8081")
+			c.bad("schema_registry.url", "is not an HTTP or HTTPS URL", diagnosis.Say("use a value such as https://registry:8081"))
 		case u.User != nil:
-			c.bad("schema_registry.url", "contains credentials", "move them to schema_registry.user and schema_registry.password")
+			c.bad("schema_registry.url", "contains credentials", diagnosis.Say("move them to schema_registry.user and schema_registry.password"))
 		}
 	}
 	if s.User == "" && !s.Password.Empty() {
-		c.bad("schema_registry.password", "needs schema_registry.user", "")
+		c.bad("schema_registry.password", "needs schema_registry.user", nil)
 	}
 	if s.User != "" && !s.Token.Empty() {
-		c.bad("schema_registry.token", "conflicts with schema_registry.user", "set one of them")
+		c.bad("schema_registry.token", "conflicts with schema_registry.user", diagnosis.Say("set one of them"))
 	}
 	if s.CertFile == "" != (s.KeyFile == "") {
-		c.bad("schema_registry", "cert_file and key_file must be set together", "")
+		c.bad("schema_registry", "cert_file and key_file must be set together", nil)
 	}
 }

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/record/fields"
 )
 
@@ -20,7 +21,7 @@ func (c *Config) FieldRules() *fields.Rules {
 func (c *checker) removedFields() {
 	for i, text := range c.Protect.Removed {
 		if _, err := fields.Parse(text); err != nil {
-			c.bad(fmt.Sprintf("protect.removed[%d]", i), show(text)+" is not a field: "+err.Error(), "write the event type and the path, as in OrderPaid$.card.number")
+			c.bad(fmt.Sprintf("protect.removed[%d]", i), show(text)+" is not a field: "+err.Error(), diagnosis.Say("write the event type and the path, as in OrderPaid$.card.number"))
 		}
 	}
 }

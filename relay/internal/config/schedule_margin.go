@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -28,7 +29,7 @@ func parseScheduleMargin(text string) (margin time.Duration, valid bool) {
 func (c *checker) scheduleMargin() {
 	if margin, valid := parseScheduleMargin(c.Outbox.ScheduleMargin); !valid {
 		c.bad("outbox.schedule_margin", show(c.Outbox.ScheduleMargin)+" is not a duration of at least 1s",
-			"use a time longer than your slowest transaction, such as 5m, or never if no service schedules events")
+			diagnosis.Say("use a time longer than your slowest transaction, such as 5m, or never if no service schedules events"))
 	} else if margin != 0 && c.Table().Own {
 		c.Notices = append(c.Notices, "outbox.schedule_margin: ignored for Postrider's own table, where any next_retry_at is a schedule")
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const hidden = "h1dd3n"
@@ -176,7 +176,7 @@ func TestCase_F01_BrokenURL(t *testing.T) {
 func unknownProperties(properties map[string]string) error {
 	var errs []error
 	for name := range properties {
-		errs = append(errs, &event.SetupError{Thing: "kafka." + name, Reason: "is not a property"})
+		errs = append(errs, &diagnosis.Diagnosis{Thing: "kafka." + name, Reason: "is not a property"})
 	}
 	return errors.Join(errs...)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db/unique"
 )
 
@@ -69,8 +70,8 @@ func (e *OutboxEntry) lostProtection(shared *Config) Problems {
 	if e.Protect.Shared != "" || len(lost) == 0 {
 		return nil
 	}
-	return Problems{{Reason: "replaces the shared protect.rules or record.headers.deny, and so loses: " + strings.Join(lost, ", "),
-		Next: "to keep them, set protect.shared: add\nif this is intended, set protect.shared: replace"}}
+	return Problems{ProblemAt(Origin{}, "", "replaces the shared protect.rules or record.headers.deny, and so loses: "+strings.Join(lost, ", "),
+		diagnosis.Say("to keep them, set protect.shared: add\nif this is intended, set protect.shared: replace"))}
 }
 
 func (c *Config) protection() unique.Protection {

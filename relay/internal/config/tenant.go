@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/text/secret"
@@ -50,18 +51,18 @@ func (e OutboxEntry) checkDiscovery() Problems {
 	c := &checker{Loaded: e.Loaded}
 	other, _ := e.sources.decode(e.merged, variant{tenant: "other", listed: true})
 	if other.Outbox.Name == e.Outbox.Name {
-		c.bad("outbox.name", "is the same for every tenant", `use a name such as "shop-${tenant}"`)
+		c.bad("outbox.name", "is the same for every tenant", diagnosis.Say(`use a name such as "shop-${tenant}"`))
 	}
 	if e.Retention.Mode == "archive" && other.Retention.ArchiveDir == e.Retention.ArchiveDir {
-		c.bad("retention.archive_dir", "is the same for every tenant, so a restore would mix their events", "add /${tenant}")
+		c.bad("retention.archive_dir", "is the same for every tenant, so a restore would mix their events", diagnosis.Say("add /${tenant}"))
 	}
 	c.tenantPrefix(&other.Config)
 	url := e.DatabaseURL()
 	if parts, _ := outbox.SplitTable(e.Outbox.Table); len(parts) > 1 && (e.Discover.Schemas != "" || !strings.HasPrefix(url, "postgres")) {
-		c.bad("outbox.table", "names a schema, which discovery chooses", "give only the table's name")
+		c.bad("outbox.table", "names a schema, which discovery chooses", diagnosis.Say("give only the table's name"))
 	}
 	if e.Discover.Schemas != "" && dburl.SQLiteFile(url) != "" {
-		c.bad("discover.schemas", "SQLite has no schemas", `use databases: "tenant_*.db" for the files beside that of database.url`)
+		c.bad("discover.schemas", "SQLite has no schemas", diagnosis.Say(`use databases: "tenant_*.db" for the files beside that of database.url`))
 	}
 	return c.problems
 }

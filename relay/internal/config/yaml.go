@@ -12,6 +12,8 @@ import (
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // Limits of a YAML text. The parser's time grows with the square of the nesting, so that is bounded
@@ -50,15 +52,15 @@ func (r *reader) origin(t *token.Token) Origin {
 	return r.at(t.Position.Line, t.Position.Column)
 }
 
-func (r *reader) add(where Origin, key, reason, next string) {
-	r.problems = append(r.problems, Problem{Where: where, Key: key, Reason: reason, Next: next})
+func (r *reader) add(where Origin, key, reason string, next diagnosis.Text) {
+	r.problems = append(r.problems, ProblemAt(where, key, reason, next))
 }
 
 // read returns the text's value; a null node when it is empty or cannot be read.
 func (r *reader) read(text []byte) *node {
 	nothing := &node{origin: r.at(1, 1)}
 	if len(text) > maxYAML {
-		r.add(nothing.origin, "", fmt.Sprintf("is larger than %d KiB", maxYAML>>10), "is it the right file?")
+		r.add(nothing.origin, "", fmt.Sprintf("is larger than %d KiB", maxYAML>>10), diagnosis.Say("is it the right file?"))
 		return nothing
 	}
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
@@ -66,7 +68,7 @@ func (r *reader) read(text []byte) *node {
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("```")) {
-		r.add(nothing.origin, "", "starts with a Markdown code fence", "remove the ``` lines")
+		r.add(nothing.origin, "", "starts with a Markdown code fence", diagnosis.Say("remove the ``` lines"))
 		return nothing
 	}
 	if !r.plain(text) {
@@ -97,7 +99,7 @@ func (r *reader) read(text []byte) *node {
 		}
 		return nothing
 	default:
-		r.add(r.origin(docs[1].Body.GetToken()), "", "a second document begins here", "use one YAML document per file")
+		r.add(r.origin(docs[1].Body.GetToken()), "", "a second document begins here", diagnosis.Say("use one YAML document per file"))
 		return nothing
 	}
 }
@@ -108,11 +110,11 @@ func (r *reader) plain(text []byte) bool {
 	for i := 0; i < len(text); {
 		c, size := utf8.DecodeRune(text[i:])
 		if c == utf8.RuneError && size == 1 {
-			r.add(r.at(line, column), "", "is not UTF-8 text", "save the file as UTF-8")
+			r.add(r.at(line, column), "", "is not UTF-8 text", diagnosis.Say("save the file as UTF-8"))
 			return false
 		}
 		if (c < 0x20 && c != '\n' && c != '\t') || c == 0x7f {
-			r.add(r.at(line, column), "", fmt.Sprintf("contains the control character U+%04X", c), `write it as an escape in double quotes, e.g. "\x07"`)
+			r.add(r.at(line, column), "", fmt.Sprintf("contains the control character U+%04X", c), diagnosis.Say(`write it as an escape in double quotes, e.g. "\x07"`))
 			return false
 		}
 		i += size
@@ -140,7 +142,7 @@ func (r *reader) shallow(tokens token.Tokens) bool {
 			opened++
 		}
 		if flow > maxDepth || opened > maxDepth {
-			r.add(r.origin(t), "", "is nested too deeply", "")
+			r.add(r.origin(t), "", "is nested too deeply", nil)
 			return false
 		}
 	}
@@ -180,7 +182,7 @@ func (r *reader) narrow(tokens token.Tokens) bool {
 			m := &open[len(open)-1]
 			m.keys, m.path = m.keys+1, open[len(open)-2].path+len(key.Value)
 			if m.keys > maxKeys || m.path > maxPath {
-				r.add(r.origin(key), "", fmt.Sprintf("has a mapping of more than %d keys, or a path longer than %d bytes", maxKeys, maxPath), "is it the right file?")
+				r.add(r.origin(key), "", fmt.Sprintf("has a mapping of more than %d keys, or a path longer than %d bytes", maxKeys, maxPath), diagnosis.Say("is it the right file?"))
 				return false
 			}
 		}
@@ -203,7 +205,7 @@ func (r *reader) syntax(err error) {
 	if strings.Contains(reason, "\t") || strings.Contains(reason, "tab character") {
 		reason, next = "is not valid YAML: unexpected tab", "indent with spaces"
 	}
-	r.add(where, "", reason, next)
+	r.add(where, "", reason, diagnosis.Say(next))
 }
 
 // convert turns a parsed value into a node. path is for problems.
@@ -213,7 +215,7 @@ func (r *reader) convert(n ast.Node, path string, depth int) *node {
 	}
 	out := &node{origin: r.origin(n.GetToken())}
 	if depth > maxDepth {
-		r.add(out.origin, path, "is nested too deeply", "")
+		r.add(out.origin, path, "is nested too deeply", nil)
 		return out
 	}
 	switch n := n.(type) {
@@ -243,11 +245,11 @@ func (r *reader) convert(n ast.Node, path string, depth int) *node {
 	case *ast.AliasNode:
 		return r.alias(tokenText(n.Value), out, path)
 	case *ast.TagNode:
-		r.add(out.origin, path, "has a YAML tag", "use the plain value")
+		r.add(out.origin, path, "has a YAML tag", diagnosis.Say("use the plain value"))
 	case ast.ScalarNode: // numbers and booleans: their text decides, in the type of the key
 		out.kind, out.text = kindScalar, n.GetToken().Value
 	default:
-		r.add(out.origin, path, "uses unsupported YAML syntax", "use a plain value, list or mapping")
+		r.add(out.origin, path, "uses unsupported YAML syntax", diagnosis.Say("use a plain value, list or mapping"))
 	}
 	return out
 }
@@ -257,12 +259,12 @@ func (r *reader) alias(name string, at *node, path string) *node {
 	known := r.anchors[name]
 	switch {
 	case known == nil:
-		r.add(at.origin, path, "refers to an anchor that is not defined above", "if it is a pattern that begins with *, put it in quotes")
+		r.add(at.origin, path, "refers to an anchor that is not defined above", diagnosis.Say("if it is a pattern that begins with *, put it in quotes"))
 	case r.expanded <= maxExpanded:
 		if r.expanded += known.size(); r.expanded <= maxExpanded {
 			return known
 		}
-		r.add(at.origin, "", fmt.Sprintf("is larger than %d MiB once its aliases are expanded", maxExpanded>>20), "")
+		r.add(at.origin, "", fmt.Sprintf("is larger than %d MiB once its aliases are expanded", maxExpanded>>20), nil)
 	}
 	return at
 }
@@ -279,12 +281,12 @@ func (r *reader) mapping(out *node, values []*ast.MappingValueNode, path string,
 		}
 		name, ok := v.Key.(ast.ScalarNode)
 		if !ok {
-			r.add(where, path, "has a key that is not a plain name", "")
+			r.add(where, path, "has a key that is not a plain name", nil)
 			continue
 		}
 		key := tokenText(name)
 		if seen[key] {
-			r.add(where, join(path, showKey(key)), "duplicate key", "keep one")
+			r.add(where, join(path, showKey(key)), "duplicate key", diagnosis.Say("keep one"))
 			continue
 		}
 		seen[key] = true
@@ -312,7 +314,7 @@ func (r *reader) merged(value ast.Node, path string, depth int) []*node {
 	}
 	for _, m := range from {
 		if m.kind != kindMapping {
-			r.add(n.origin, path, "merges something that is not a mapping", "")
+			r.add(n.origin, path, "merges something that is not a mapping", nil)
 			return nil
 		}
 	}

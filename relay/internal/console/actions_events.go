@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -54,7 +55,7 @@ func eventPlanner(verb string) planner {
 		for _, row := range repair.Sample {
 			p.Sample = append(p.Sample, planItem{EventID: row.ID, Type: row.Type, Key: row.Key, Error: row.LastError})
 		}
-		if _, err := ops.AuditEntries(ctx, b.Store, s.Config.Table().Name, "", 1); p.Count > 0 && event.AsSetup(err) != nil {
+		if _, err := ops.AuditEntries(ctx, b.Store, s.Config.Table().Name, "", 1); p.Count > 0 && diagnosis.As(err) != nil {
 			warn("this action will not be audited: " + err.Error())
 		}
 		if verb == "replay" && len(p.Sample) > 0 {

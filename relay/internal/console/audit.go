@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -53,7 +53,7 @@ func (s *Server) listAudit(r *http.Request) (*auditPage, error) {
 	log := b.Store.Queue().SQL().AuditLog(s.Config.Table().Name)
 	log.Search = search
 	entries, err := log.List(r.Context(), after, limit+1)
-	if setup := event.AsSetup(err); err != nil && (setup == nil || setup.Kind != event.SetupNotFound) {
+	if setup := diagnosis.As(err); err != nil && (setup == nil || setup.Kind != diagnosis.NotFound) {
 		return nil, err
 	}
 	page := &auditPage{Enabled: err == nil, Entries: []auditEntry{}}

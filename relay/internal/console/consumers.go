@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
@@ -178,7 +179,7 @@ func (s *Server) newGroup(ctx context.Context, name string, since time.Time) (*o
 
 // deadLetterError keeps an error of the dead-letter topic from being attributed to the database.
 func deadLetterError(err error) error {
-	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable {
+	if setup := diagnosis.As(err); setup != nil && setup.Kind != diagnosis.Unreachable {
 		return err
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

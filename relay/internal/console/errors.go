@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -40,7 +40,7 @@ func classifyError(err error) *httpError {
 		return e
 	}
 	e = &httpError{status: http.StatusServiceUnavailable, key: "error.database_unavailable", cause: err}
-	switch setup := event.AsSetup(err); {
+	switch setup := diagnosis.As(err); {
 	case errors.As(err, new(*http.MaxBytesError)):
 		e.status, e.key = http.StatusRequestEntityTooLarge, "error.too_large"
 	case errors.Is(err, context.DeadlineExceeded):
@@ -48,13 +48,13 @@ func classifyError(err error) *httpError {
 	case ops.IsEncodingError(err):
 		e.status, e.key = http.StatusBadRequest, "error.invalid_request"
 	case setup == nil:
-	case setup.Kind == event.SetupUsage:
+	case setup.Kind == diagnosis.Usage:
 		e.status, e.key = http.StatusBadRequest, "error.invalid_request"
-	case setup.Kind == event.SetupNotFound:
+	case setup.Kind == diagnosis.NotFound:
 		e.status, e.key = http.StatusNotFound, "error.not_found"
-	case setup.Kind == event.SetupConflict:
+	case setup.Kind == diagnosis.Conflict:
 		e.status, e.key = http.StatusConflict, "error.conflict"
-	case setup.Kind == event.SetupPermission:
+	case setup.Kind == diagnosis.Permission:
 		e.key = "error.missing_privilege"
 	}
 	return e

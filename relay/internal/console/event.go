@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
@@ -94,7 +95,7 @@ func (s *Server) traceEvent(r *http.Request) (*eventTrace, error) {
 		defer cancel()
 		err := s.followEvent(ctx, &t.Trace, row, o)
 		t.GroupRepairs = s.groupRepairs(ctx, t.Groups)
-		if setup := event.AsSetup(err); row == nil && setup != nil && setup.Kind == event.SetupNotFound {
+		if setup := diagnosis.As(err); row == nil && setup != nil && setup.Kind == diagnosis.NotFound {
 			return nil, problem(http.StatusNotFound, "event.record.not_found", clipText(200, o.EventID), o.Topic)
 		}
 		if ctx.Err() != nil {
@@ -153,23 +154,21 @@ func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row
 	defer cancel()
 	var err error
 	if t.Wait, err = ops.WhyWaiting(ctx, &s.Config.Config, b.Store, row); err != nil {
-		t.Unseen = append(t.Unseen, "older events of the key: "+err.Error())
+		t.Unseen = append(t.Unseen, diagnosis.Say("older events of the key: ").Then(diagnosis.Message(err)))
 	} else if t.Wait != nil {
-		if t.Wait.BlockedBy == nil { // That message has no command, but another event's id.
-			t.Wait.Message = s.complete(t.Wait.Message)
-		}
+		t.Wait.Message = s.invocation().Complete(t.Wait.Message)
 		t.Waiting, t.Live = t.Wait.Message, !row.Discarded
 	} else { // consumers are about to read it
 		t.Live = t.Pending || time.Since(cmp.Or(row.SentAt, row.UpdatedAt)).Abs() < time.Minute
 	}
 	if t.Blocks, err = ops.WaitingBehind(ctx, &s.Config.Config, b.Store, row); err != nil {
-		t.Unseen = append(t.Unseen, "later events of the key: "+err.Error())
+		t.Unseen = append(t.Unseen, diagnosis.Say("later events of the key: ").Then(diagnosis.Message(err)))
 	}
 	self, state := event.Filter{EventIDs: []string{row.ID}}, row.State
 	if row.Discarded {
 		state = event.StateDiscarded
 		if t.Discards, err = ops.DiscardsOf(ctx, b.Store, s.Config.Table().Name, row.ID, row.LastError); err != nil {
-			t.Unseen = append(t.Unseen, "who discarded it: "+err.Error())
+			t.Unseen = append(t.Unseen, diagnosis.Say("who discarded it: ").Then(diagnosis.Message(err)))
 		}
 	} else if row.BlocksKey {
 		state = sqlstore.StateAhead

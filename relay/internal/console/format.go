@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -24,7 +25,9 @@ func (s *Server) templateFuncs(l locale, canOperate bool) template.FuncMap {
 		"remedy":    func(text string, events ...string) template.HTML { return s.linkRemedy(canOperate, text, events...) },
 		"lastError": func(text, eventID string) template.HTML { return s.linkLastError(canOperate, text, eventID) },
 		"warning":   func(text string) template.HTML { return s.formatWarning(l, canOperate, text) },
-		"complete":  s.complete,
+		"steps":     func(text diagnosis.Text) template.HTML { return s.linkSteps(canOperate, capitalize(text)) },
+		"clipSteps": clipSteps,
+		"complete":  func(command any) diagnosis.Text { return s.invocation().Complete(diagnosis.Run(plainText(command))) },
 		"embedded":  func() bool { return s.Invocation.Embedded },
 		"cause":     func(v any) string { return withoutRemedy(plainText(v)) },
 		"name":      formatName,

@@ -8,11 +8,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
-// Remedies are written for a terminal, and other releases have stored theirs in last_error. The console therefore
-// finds their commands in the text.
+// Remedies are written for a terminal, and the console links their commands to its pages. A diagnosis says which steps
+// are commands. In last_error, and in what other relays report, they have to be found in the text.
 
 // shellWord ends before the punctuation of the sentence around it.
 const shellWord = `(?:'[^']*'|\\'|[.,]*[^\s'";.,()\\])+`
@@ -22,6 +24,7 @@ var (
 	quotedText = regexp.MustCompile(`"(?:[^"\\\n]|\\.)*"|“[^”]*”`)
 	suggestion = regexp.MustCompile(`(\b[Rr]un:? )?\bpostrider(?: --?[a-z-]+[ =]` + shellWord + `)* ` +
 		`(events (?:list|show|retry|discard|replay)|deadletters (?:list|show|replay|discard)|inbox (?:blocked|release))\b|\bretry with --to-topic [A-Z]+`)
+	lastRun     = regexp.MustCompile(`\b[Rr]un:? $`)
 	nextWord    = regexp.MustCompile(`^ (` + shellWord + `)`)
 	quotedPart  = regexp.MustCompile(`'([^']*)'|\\(')`)
 	placeholder = regexp.MustCompile(`^[A-Z_]+$`)
@@ -97,27 +100,52 @@ func (c *suggested) page() (path, label string) {
 	return "/actions/" + verb + query, "events." + verb
 }
 
-// complete gives the commands in a text the relay's configuration. A text about events was stored with them, so
-// anyone may have written it.
-func (s *Server) complete(text string, events ...string) string {
+func (s *Server) invocation() advice.Invocation {
 	in := s.Invocation
 	if s.Config != nil && s.listURL() != "" && s.Outboxes == nil {
 		in.Outbox = s.Config.Outbox.Name
 	}
+	return in
+}
+
+// complete gives the commands in a stored text the relay's configuration. A text about events was stored with them, so
+// anyone may have written it.
+func (s *Server) complete(text string, events ...string) string {
+	in := s.invocation()
 	switch {
 	case len(events) == 0:
-		return in.Complete(text)
+		return in.Complete(advice.Parse(text)).String()
 	case events[0] == "id":
 		return in.LastError(text, events[1])
 	}
 	return in.LastError(text, "")
 }
 
-// linkRemedy replaces the commands in a text with links. The events that the page shows, given as the names and
+// linkSteps completes the commands of a diagnosis, and replaces them with links.
+func (s *Server) linkSteps(canOperate bool, text diagnosis.Text) (page template.HTML) {
+	var verb string // A link is used, not run, so this word goes with the command.
+	for i, step := range s.invocation().Complete(text) {
+		if step.Form == diagnosis.Command {
+			page, verb = page+s.link(canOperate, verb+step.Text), ""
+			continue
+		}
+		if i+1 < len(text) && text[i+1].Form == diagnosis.Command {
+			verb = lastRun.FindString(step.Text)
+		}
+		page += template.HTML(template.HTMLEscapeString(strings.TrimSuffix(step.Text, verb)))
+	}
+	return page
+}
+
+// linkRemedy is linkSteps for a stored text.
+func (s *Server) linkRemedy(canOperate bool, text string, events ...string) template.HTML {
+	return s.link(canOperate, s.complete(text, events...), events...)
+}
+
+// link replaces the commands in a text with links. The events that the page shows, given as the names and
 // values of a filter, take the place of those that a repair names. A user who cannot operate keeps the repair's command.
 // The links are in English, like the sentences around them.
-func (s *Server) linkRemedy(canOperate bool, text string, events ...string) template.HTML {
-	text = s.complete(text, events...)
+func (s *Server) link(canOperate bool, text string, events ...string) template.HTML {
 	var b strings.Builder
 	for at := suggestion.FindStringSubmatchIndex(text); at != nil; at = suggestion.FindStringSubmatchIndex(text) {
 		if quoted := quotedText.FindStringIndex(text); quoted != nil && quoted[0] < at[0] {

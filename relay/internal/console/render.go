@@ -86,7 +86,7 @@ func (s *Server) writeJSON(w http.ResponseWriter, status int, value any) {
 
 func (s *Server) respond(w http.ResponseWriter, status int, contentType string, body []byte, renderErr error) {
 	if renderErr != nil {
-		s.Log.Error("cannot render console response", "error", renderErr.Error())
+		s.Log.Error("cannot render console response", "error", renderErr)
 		http.Error(w, "cannot render the response; see the relay's log", http.StatusInternalServerError)
 		return
 	}

@@ -3,7 +3,9 @@ package console
 import (
 	"regexp"
 	"strings"
+	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -13,28 +15,45 @@ import (
 var (
 	// firstWord matches an ordinary word. A setting, a path or a flag has other characters, and must keep its case.
 	firstWord = regexp.MustCompile(`^[a-z]+(?:'s)?(?:[,:;]?(?: |$))`)
-	// programs begin lines that users copy.
+	// programs keep their case.
 	programs = regexp.MustCompile(`^(?:postrider|psql|mysql|mariadb|kubectl|helm|export|openssl|pgx|sqlite3) `)
-	// quotedOrCommand also matches a command at the end of a line, so that its quotes are passed over.
-	quotedOrCommand = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\bpostrider .*`)
+	goQuoted = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 )
 
-// isProse reports whether a line begins with an ordinary word, and not with a command or SQL.
-func isProse(line string) bool { return firstWord.MatchString(line) && !programs.MatchString(line) }
+// isProse reports whether a line begins with an ordinary word.
+func isProse(line diagnosis.Text) bool {
+	return line.Begins(diagnosis.Prose) && firstWord.MatchString(line[0].Text) && !programs.MatchString(line[0].Text)
+}
 
-// asSentences leaves commands and SQL as they are, because users copy them.
-func asSentences(text string) string {
-	lines := strings.Split(text, "\n")
+// capitalize changes only the prose that begins a line, because users copy commands and SQL.
+func capitalize(text diagnosis.Text) diagnosis.Text {
+	lines := text.Split("\n")
 	for i, line := range lines {
-		if programs.MatchString(line) || advice.IsSQL(line) {
+		if !line.Begins(diagnosis.Prose) {
 			continue
 		}
+		prose := goQuoted.ReplaceAllStringFunc(line[0].Text, unescapeQuotes)
 		if isProse(line) {
-			line = strings.ToUpper(line[:1]) + line[1:]
+			prose = strings.ToUpper(prose[:1]) + prose[1:]
 		}
-		lines[i] = quotedOrCommand.ReplaceAllStringFunc(line, unescapeQuotes)
+		lines[i] = diagnosis.Say(prose).Then(line[1:])
 	}
-	return strings.Join(lines, "\n")
+	return diagnosis.Join(lines, "\n")
+}
+
+// asSentences is capitalize for a stored text.
+func asSentences(text string) string { return capitalize(advice.Parse(text)).String() }
+
+// clipSteps is clipText for steps.
+func clipSteps(limit int, text diagnosis.Text) (clipped diagnosis.Text) {
+	for _, step := range text {
+		short := clipText(limit, step.Text)
+		if clipped = clipped.Append(diagnosis.Step{Form: step.Form, Text: short}); short != step.Text {
+			break
+		}
+		limit -= utf8.RuneCountInString(short)
+	}
+	return clipped
 }
 
 // unescapeQuotes gives a text with quotes inside another kind of quotes around it.

@@ -7,10 +7,10 @@ import (
 	"net"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -58,8 +58,8 @@ func (d *Demo) openRelay(ctx context.Context) error {
 }
 
 func (d *Demo) relayError(err error) error {
-	if setup := event.AsSetup(err); setup != nil && setup.Thing == "http.listen "+d.o.Listen {
-		setup.Thing, setup.Fix = "--listen "+d.o.Listen, "use a free host:port, or omit the flag"
+	if setup := diagnosis.As(err); setup != nil && setup.Thing == "http.listen "+d.o.Listen {
+		setup.Thing, setup.Fix = "--listen "+d.o.Listen, diagnosis.Say("use a free host:port, or omit the flag")
 	} else if err != nil {
 		return fmt.Errorf("relay stopped: %w", err)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // The directory is stored data. Later versions must open the one in tests/e2e/testdata/dev-format-1.
@@ -56,13 +56,13 @@ func openDirectory(path string) (d *directory, err error) {
 	}
 	// With --dir . a project's own .gitignore and postrider.yaml would be overwritten.
 	if len(entries) > 0 && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == identityFile || e.Name() == lockFile && isEmpty(e) }) {
-		return nil, d.refusal(event.SetupConflict, "has files that postrider dev did not create", "pass a new or empty directory with --dir")
+		return nil, d.refusal(diagnosis.Conflict, "has files that postrider dev did not create", "pass a new or empty directory with --dir")
 	}
 	d.lock = flock.New(d.file(lockFile))
 	if locked, err := d.lock.TryLock(); err != nil {
 		return nil, d.unusable(err)
 	} else if !locked {
-		return nil, d.refusal(event.SetupConflict, "is in use by another postrider dev", "stop that one, or give this one its own --dir and --kafka-listen")
+		return nil, d.refusal(diagnosis.Conflict, "is in use by another postrider dev", "stop that one, or give this one its own --dir and --kafka-listen")
 	}
 	if err := d.initialize(); err != nil {
 		d.close()
@@ -88,9 +88,9 @@ func (d *directory) initialize() error {
 	case err != nil:
 		return d.damaged(err)
 	case json.Unmarshal(stored, &d.identity) != nil, d.Format < 1, d.Name == "":
-		return d.refusal(event.SetupConflict, "is damaged or is not that of postrider dev: "+identityFile+" is invalid", "pass a new directory with --dir")
+		return d.refusal(diagnosis.Conflict, "is damaged or is not that of postrider dev: "+identityFile+" is invalid", "pass a new directory with --dir")
 	case d.Format > formatVersion:
-		return d.refusal(event.SetupConflict, fmt.Sprintf("has format %d, but this version reads format %d", d.Format, formatVersion), "upgrade Postrider, or pass a new directory with --dir")
+		return d.refusal(diagnosis.Conflict, fmt.Sprintf("has format %d, but this version reads format %d", d.Format, formatVersion), "upgrade Postrider, or pass a new directory with --dir")
 	}
 	if err := os.Chmod(d.path, 0o700); err != nil {
 		return d.unusable(err)
@@ -113,7 +113,7 @@ func (d *directory) removeRemains() {
 }
 
 func (d *directory) goneError() error {
-	return d.refusal(event.SetupNotFound, "was deleted while postrider dev was running, and with it the broker's records", "start postrider dev again")
+	return d.refusal(diagnosis.NotFound, "was deleted while postrider dev was running, and with it the broker's records", "start postrider dev again")
 }
 
 func (d *directory) close() { _ = d.lock.Close() }
@@ -139,14 +139,14 @@ func (d *directory) remove(name string) error {
 	return nil
 }
 
-func (d *directory) refusal(kind event.SetupKind, reason, fix string) error {
-	return &event.SetupError{Kind: kind, Thing: "directory " + d.path, Reason: reason, Fix: fix}
+func (d *directory) refusal(kind diagnosis.Kind, reason, fix string) error {
+	return kind.New("directory "+d.path, reason).Say(fix)
 }
 
 func (d *directory) unusable(cause error) error {
-	kind := event.SetupUsage
+	kind := diagnosis.Usage
 	if errors.Is(cause, fs.ErrPermission) {
-		kind = event.SetupPermission
+		kind = diagnosis.Permission
 	}
 	return d.refusal(kind, cause.Error(), "pass a directory that this user can write to with --dir")
 }
@@ -155,6 +155,6 @@ func (d *directory) damaged(cause error) error {
 	if errors.Is(cause, fs.ErrPermission) {
 		return d.unusable(cause)
 	}
-	return d.refusal(event.SetupConflict, "is damaged: "+cause.Error(),
+	return d.refusal(diagnosis.Conflict, "is damaged: "+cause.Error(),
 		"delete it to start afresh, which loses its topics, its group offsets and "+databaseFile+"\nor pass a new directory with --dir")
 }

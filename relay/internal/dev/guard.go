@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -27,12 +28,12 @@ const (
 	startAgain = "start postrider dev again, so that it can ask about this database"
 )
 
-var errOtherRelay = &event.SetupError{Kind: event.SetupConflict, Thing: "outbox table", Reason: "another relay is running on it",
-	Fix: useAnother + "\nif that relay is your own and needs only a broker, run: postrider dev --no-relay"}
+var errOtherRelay = diagnosis.Conflict.New("outbox table", "another relay is running on it").
+	Say(useAnother + "\nif that relay is your own and needs only a broker, run: postrider dev --no-relay")
 
-var errLogOnly = &event.SetupError{Kind: event.SetupConflict, Thing: "outbox table", Reason: "belongs to a relay in log-only mode", Fix: useAnother}
+var errLogOnly = diagnosis.Conflict.New("outbox table", "belongs to a relay in log-only mode").Say(useAnother)
 
-var errOtherServer = &event.SetupError{Kind: event.SetupConflict, Thing: "database", Reason: "another server now answers at its address", Fix: startAgain}
+var errOtherServer = diagnosis.Conflict.New("database", "another server now answers at its address").Say(startAgain)
 
 // Findings describe a database about which dev must ask.
 type Findings struct {
@@ -105,10 +106,10 @@ func (s *session) inspect(ctx context.Context, starting bool) (found Findings, e
 	}
 	s.place = here
 	box, err := store.Open(ctx, s.at.Config, store.Read)
-	if setup := event.AsSetup(err); starting && setup != nil && setup.Kind == event.SetupNotFound {
+	if setup := diagnosis.As(err); starting && setup != nil && setup.Kind == diagnosis.NotFound {
 		if !s.at.Config.Table().Own {
-			return found, &event.SetupError{Kind: setup.Kind, Thing: setup.Thing, Reason: setup.Reason, Err: err,
-				Fix: "postrider dev does not create a mapped table; run your migrations on a development database, and pass that with --database-url"}
+			return found, setup.Kind.New(setup.Thing, setup.Reason).Wrap(err).
+				Say("postrider dev does not create a mapped table; run your migrations on a development database, and pass that with --database-url")
 		}
 		found.Reason, err = s.judgeWithoutTable(ctx, pool)
 		return found, err

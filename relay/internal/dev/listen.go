@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // The default addresses are those that Kafka's clients and postrider run have by default.
@@ -25,8 +25,8 @@ func loopback(flag, text string) (netip.AddrPort, error) {
 	}
 	parsed, err := netip.ParseAddrPort(address)
 	if err != nil || !parsed.Addr().IsLoopback() {
-		return parsed, &event.SetupError{Kind: event.SetupUsage, Thing: flag, Reason: "must be a loopback address with a port, because postrider dev is only for this machine",
-			Fix: "use a port alone, or an address such as 127.0.0.1:9192"}
+		return parsed, diagnosis.Usage.New(flag, "must be a loopback address with a port, because postrider dev is only for this machine").
+			Say("use a port alone, or an address such as 127.0.0.1:9192")
 	}
 	return parsed, nil
 }
@@ -39,8 +39,8 @@ func listen(ctx context.Context, flag string, address netip.AddrPort) (listener 
 	} else if listener, err = new(net.ListenConfig).Listen(ctx, "tcp", address.String()); err == nil {
 		return listener, nil
 	}
-	return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "cannot listen on " + address.String(), Reason: err.Error(), Err: err,
-		Fix: "stop the program that has it, or choose another port with " + flag + " PORT"}
+	return nil, diagnosis.Conflict.New("cannot listen on "+address.String(), err.Error()).Wrap(err).
+		Say("stop the program that has it, or choose another port with " + flag + " PORT")
 }
 
 func listenForConsole(ctx context.Context, given string) (net.Listener, error) {

@@ -33,11 +33,11 @@ func (h observer) Failed(e *event.Event, f *event.Failure, next event.State) {
 }
 
 func (h observer) remedy(e *event.Event, f *event.Failure) string {
-	if f.Hint == "" {
+	if f.Hint == nil {
 		return ""
 	}
 	h.commands.EventID = e.ID
-	return "; " + h.commands.Complete(f.Hint)
+	return "; " + h.commands.Complete(f.Hint).String()
 }
 
 func (h observer) LanesOwned(n int) {

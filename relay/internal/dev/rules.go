@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // checkForgottenRules refuses a start that would publish in clear what the last one protected. Whoever passes a file
@@ -18,7 +18,7 @@ func (s *session) checkForgottenRules() error {
 	if _, err := os.Stat(marker); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return s.dir.refusal(event.SetupUsage, "had field rules at its last start, and this start would publish those fields in clear",
+	return s.dir.refusal(diagnosis.Usage, "had field rules at its last start, and this start would publish those fields in clear",
 		"pass the rules again, with -c or --set\nor delete "+marker+" to start without them")
 }
 

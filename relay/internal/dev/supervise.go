@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/console/access"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -121,13 +121,13 @@ func (v *supervisor) runEngine(ctx context.Context, engine func(context.Context)
 func (v *supervisor) awaitTable(ctx context.Context, trouble *lastingError) error {
 	for passed := false; task.Sleep(ctx, watchInterval); {
 		found, err := v.inspect(ctx, false)
-		switch setup := event.AsSetup(err); {
+		switch setup := diagnosis.As(err); {
 		case errors.Is(err, errOtherServer), errors.Is(err, errOtherRelay), errors.Is(err, errLogOnly):
 			return err
-		case setup != nil && setup.Kind == event.SetupNotFound && v.ownsDatabase():
+		case setup != nil && setup.Kind == diagnosis.NotFound && v.ownsDatabase():
 			err = cmp.Or(v.CreateTables(ctx, v.loaded), err)
 		case err == nil && found.Reason != "":
-			return &event.SetupError{Kind: event.SetupConflict, Thing: "database", Reason: "is back, but may not be for development. " + found.Reason, Fix: startAgain}
+			return diagnosis.Conflict.New("database", "is back, but may not be for development. "+found.Reason).Say(startAgain)
 		case err == nil && passed: // The first look may have come in the middle of a migration.
 			if err = v.bind(ctx); err == nil || errors.Is(err, errOtherServer) {
 				return err
@@ -149,9 +149,9 @@ type lastingError struct {
 
 // explain shows an error once it has lasted, unless the line about the pause already covers it.
 func (v *supervisor) explain(trouble *lastingError, err error) {
-	setup := event.AsSetup(err)
+	setup := diagnosis.As(err)
 	switch {
-	case err == nil, errors.Is(err, store.ErrPinBroken), setup != nil && (setup.Kind == event.SetupNotFound || setup.Kind == event.SetupUnreachable):
+	case err == nil, errors.Is(err, store.ErrPinBroken), setup != nil && (setup.Kind == diagnosis.NotFound || setup.Kind == diagnosis.Unreachable):
 		*trouble = lastingError{}
 	case err.Error() != trouble.text:
 		*trouble = lastingError{text: err.Error(), since: time.Now()}

@@ -91,7 +91,7 @@ func (s *sender) settleDeadLetter(dead pendingMark, f *event.Failure) {
 		dead.out.LastError += " (no copy in the dead-letter topic " + s.o.DeadLetterTopic + ": " + f.Code + ")"
 		s.o.Logger.Error("cannot write to the dead-letter topic; the event remains in its outbox row",
 			append(eventAttrs(dead.event, dead.event.RetryCount),
-				"topic", s.o.DeadLetterTopic, "error", f.Error())...)
+				"topic", s.o.DeadLetterTopic, "error", f)...)
 	}
 	s.settle.push([]pendingMark{dead})
 }

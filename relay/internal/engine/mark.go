@@ -165,7 +165,7 @@ func (s *settler) settle(ctx context.Context, batch []pendingMark) {
 	if err != nil {
 		s.abandoned = true
 		s.log.Warn("stopped before all rows were marked; their events will be sent again",
-			"events", len(batch), "error", err.Error())
+			"events", len(batch), "error", err)
 	} else {
 		s.owner.unmarked.adopt(batch, result.rejected)
 	}
@@ -328,7 +328,7 @@ func (s *settler) write(ctx context.Context, w *markWrite) (markResult, error) {
 		}
 		s.status.databaseError(err)
 		s.status.attempts.Failed(attempts.Mark)
-		s.log.Warn("cannot mark rows; retrying", "events", len(w.outs), "error", err.Error())
+		s.log.Warn("cannot mark rows; retrying", "events", len(w.outs), "error", err)
 		task.Sleep(ctx, s.errorDelay.next())
 	}
 	return s.writeLast(ctx, w)

@@ -245,7 +245,7 @@ func (u *unmarked) retry(ctx context.Context) (done int) {
 			r.out.Attempt = r.out.Attempt && !slices.Contains(result.counted, r.out.Row)
 		}
 		if ctx.Err() == nil {
-			u.log.Warn("rejected marks could not be retried", "events", len(outs), "error", err.Error())
+			u.log.Warn("rejected marks could not be retried", "events", len(outs), "error", err)
 		}
 		return 0
 	}

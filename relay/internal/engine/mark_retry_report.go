@@ -33,7 +33,7 @@ func (u *unmarked) logRejected(rows []*unmarkedRow) {
 			attrs = append(attrs, "topic", at.Topic, "partition", at.Partition, "offset", at.Offset)
 		}
 		u.log.Warn("row cannot be marked; retrying the mark without resending the event", append(attrs,
-			"row", string(r.out.Row), "outcome", string(r.out.State), "error", r.cause.Error(),
+			"row", string(r.out.Row), "outcome", string(r.out.State), "error", r.cause,
 			"unmarked", len(u.rows), "hint", unmarkedHint)...)
 	}
 }

@@ -29,7 +29,7 @@ func (u *unmarked) dropReused(ctx context.Context, excluded map[event.RowID]stri
 	current, err := u.store.Unsettled(ctx, slices.Collect(maps.Keys(excluded)))
 	if err != nil {
 		if ctx.Err() == nil {
-			u.log.Warn("cannot check unmarked rows; retrying", "error", err.Error())
+			u.log.Warn("cannot check unmarked rows; retrying", "error", err)
 		}
 		return true
 	}

@@ -39,7 +39,7 @@ func (r *Relay) read(ctx, fetchCtx context.Context) error {
 			}
 			r.status.databaseError(err)
 			r.status.attempts.Failed(attempts.Read)
-			r.o.Logger.Warn("cannot read events; retrying", "error", err.Error())
+			r.o.Logger.Warn("cannot read events; retrying", "error", err)
 			failing = true
 			r.poller.backOff(ctx)
 			continue

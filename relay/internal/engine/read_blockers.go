@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 	"github.com/postrider/postrider/relay/internal/event"
 )
@@ -53,10 +54,10 @@ func readBlockingRows(ctx context.Context, store event.Store, bound int) ([]even
 		return nil, fmt.Errorf("read the blocking events: %w", err)
 	}
 	if len(ds)-countClaims(ds) > bound {
-		return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "outbox",
-			Reason: fmt.Sprintf("more than %d events are FAILED or DEAD and block their keys", bound),
-			Fix: "fix the cause and retry them (postrider events list --status DEAD)\n" +
-				"or give up the order of their keys with relay.retry.on_dead: skip"}
+		return nil, diagnosis.Conflict.New("outbox",
+			fmt.Sprintf("more than %d events are FAILED or DEAD and block their keys", bound)).
+			Say("fix the cause and retry them (").Run("postrider events list --status DEAD").Say(")\n" +
+			"or give up the order of their keys with relay.retry.on_dead: skip")
 	}
 	return ds, nil
 }
@@ -110,8 +111,8 @@ func (p *poller) tooManyBlocked() bool {
 	if over && !p.overLimit {
 		p.log.Error("too many keys are blocked by failed or dead events; new events are delayed",
 			"blocked_keys", p.maxKeys,
-			"hint", "list them with postrider events list --status FAILED,DEAD, then fix the cause and retry them; "+
-				"relay.retry.on_dead: skip would give up the order of their keys")
+			"hint", diagnosis.Say("list them with ").Run("postrider events list --status FAILED,DEAD").Say(", then fix the cause and retry them; "+
+				"relay.retry.on_dead: skip would give up the order of their keys"))
 	}
 	p.overLimit = over
 	return over
@@ -126,8 +127,8 @@ func (p *poller) logAhead(now time.Time) {
 		p.aheadLogged = now
 		p.log.Warn("an event is dated in the future without being scheduled; later events of its key wait until it is due",
 			"event_id", ahead.EventID, "row", ahead.Row, "due_in", ahead.Wait.Round(time.Second).String(), "blocked_keys", ahead.Keys,
-			"hint", "check the writer's clock and time zone, outbox.time_zone and outbox.schedule_margin; "+
-				"to list such events: postrider events list --status AHEAD")
+			"hint", diagnosis.Say("check the writer's clock and time zone, outbox.time_zone and outbox.schedule_margin; "+
+				"to list such events: ").Run("postrider events list --status AHEAD"))
 	}
 }
 

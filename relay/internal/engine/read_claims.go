@@ -42,7 +42,7 @@ func (r *Relay) reportClaims() error {
 			logged[u.Row] = time.Now()
 			r.o.Logger.Warn("row cannot be claimed; later events of its key wait",
 				"event_id", u.EventID, "row", u.Row,
-				"error", u.Err.Error(), "unclaimed", len(rows), "hint", unmarkedHint)
+				"error", u.Err, "unclaimed", len(rows), "hint", unmarkedHint)
 		}
 	}
 	r.poller.claimsLogged = logged

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -34,7 +35,7 @@ func (p *poller) rescanned(ctx context.Context) bool {
 	defer end(nil)
 	if err := p.store.Rescan(fetchCtx); err != nil {
 		if ctx.Err() == nil {
-			p.log.Warn("cannot check for events below the read position; retrying", "error", err.Error())
+			p.log.Warn("cannot check for events below the read position; retrying", "error", err)
 		}
 		return false
 	}
@@ -61,7 +62,7 @@ func (p *poller) claimsOutstanding(ctx context.Context) bool {
 	ds, err := p.reloadBlockingRows(fetchCtx)
 	if err != nil {
 		if ctx.Err() == nil {
-			p.log.Warn("cannot check for claimed events; retrying", "error", err.Error())
+			p.log.Warn("cannot check for claimed events; retrying", "error", err)
 		}
 		return true
 	}
@@ -76,5 +77,5 @@ func (r *Relay) acksStalled() bool {
 // notDrainedError ends a run with UntilDrained that is stuck on the given rows.
 func notDrainedError(rows string) error {
 	reason := "not drained: cannot mark " + rows
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "outbox", Reason: reason, Fix: unmarkedHint}
+	return diagnosis.Conflict.New("outbox", reason).Say(unmarkedHint)
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
@@ -64,7 +65,7 @@ type Options struct {
 	DrainTimeout time.Duration
 	// UntilDrained ends Run once nothing is due and nothing is in flight. Events that wait for an unavailable
 	// destination or for another relay's claim count as in flight. Those that wait for their next attempt do not. If
-	// rows cannot be marked and nothing has moved for DrainTimeout, Run returns a SetupError that names them.
+	// rows cannot be marked and nothing has moved for DrainTimeout, Run returns a Diagnosis that names them.
 	UntilDrained bool
 
 	Hooks  event.Hooks
@@ -241,7 +242,7 @@ func (r *Relay) runLanes(lanesCtx context.Context, stopReading func()) error {
 	}
 	defer stopReading()
 	if err := r.o.Lanes.Run(lanesCtx, r.owner); err != nil {
-		if event.AsSetup(err) != nil { // It names its own subject.
+		if diagnosis.As(err) != nil { // It names its own subject.
 			return err
 		}
 		return fmt.Errorf("join the lane group: %w", err)

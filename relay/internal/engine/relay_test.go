@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
@@ -325,9 +326,9 @@ func TestRelay_TooManyDoubts(t *testing.T) {
 			r.db.Edit(id, relaytest.Edit{State: &dead})
 		}
 		l := r.run()
-		setup := event.AsSetup(<-l.done)
+		setup := diagnosis.As(<-l.done)
 		require.NotNil(t, setup)
-		require.Equal(t, event.SetupConflict, setup.Kind)
+		require.Equal(t, diagnosis.Conflict, setup.Kind)
 		require.Contains(t, setup.Error(), "on_dead: skip")
 	})
 }

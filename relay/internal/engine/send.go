@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share/budget"
@@ -117,7 +118,7 @@ func (s *sender) shutDown(drainCtx context.Context) {
 	closing, cancel := context.WithTimeout(context.WithoutCancel(drainCtx), 2*time.Second)
 	defer cancel()
 	if err := s.sink.Close(closing); err != nil {
-		s.o.Logger.Warn("cannot close the Kafka client", "error", err.Error())
+		s.o.Logger.Warn("cannot close the Kafka client", "error", err)
 	}
 	s.dropLate()
 	s.returnDeadLetters()
@@ -193,7 +194,7 @@ func (s *sender) claimHalfExpired(e *tracked) bool {
 func (s *sender) encode(e *tracked) (event.Record, *event.Failure) {
 	if e.Malformed != nil {
 		return event.Record{}, &event.Failure{Class: event.ClassPermanent, Code: "ROW_MALFORMED", Text: e.Malformed.Error(),
-			Hint: "fix the row, then run postrider events retry EVENT_ID"}
+			Hint: diagnosis.Say("fix the row, then run ").Run("postrider events retry EVENT_ID")}
 	}
 	d, failure := s.o.Router.Route(e.Event)
 	if failure != nil {

@@ -38,7 +38,7 @@ const (
 )
 
 // Filter selects events. Zero fields do not filter. Filtering on a column that the table lacks is a
-// *SetupError of kind SetupUsage.
+// Diagnosis of kind Usage.
 type Filter struct {
 	States        []State // StateDead are those that wait for an operator, StateDiscarded the others
 	EventIDs      []string
@@ -91,7 +91,7 @@ type Admin interface {
 	// longer block their key. A table without a last_error column loses the row instead.
 	// Abandoned rows are discarded too if the filter selects them by event id or by state.
 	// So are scheduled rows that it selects by event id or by StateScheduled; if one came due before the change
-	// committed, and so may have been published, done comes with a *SetupError of kind SetupConflict.
+	// committed, and so may have been published, done comes with a Diagnosis of kind Conflict.
 	Discard(ctx context.Context, f Filter, reason string, dryRun bool) (done, skipped int64, err error)
 	// KeepsDiscarded says whether Discard keeps rows: whether the table has a last_error column.
 	KeepsDiscarded() bool

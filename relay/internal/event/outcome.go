@@ -2,10 +2,10 @@ package event
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"time"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // Class says what caused a failure, and so whether it uses an attempt.
@@ -35,19 +35,22 @@ const (
 // key or header values.
 type Failure struct {
 	Class Class
-	Code  string        // the Kafka error name, e.g. MESSAGE_TOO_LARGE, or a name of our own for local checks
-	Text  string        // one sentence of facts: topic, sizes, limits
-	Hint  string        // the next step for an operator; may be empty
-	Grace time.Duration // for ClassPermanent: give up only after the event has failed this way for so long; 0 at once
+	Code  string         // the Kafka error name, e.g. MESSAGE_TOO_LARGE, or a name of our own for local checks
+	Text  string         // one sentence of facts: topic, sizes, limits
+	Hint  diagnosis.Text // the next step for an operator; may be empty
+	Grace time.Duration  // for ClassPermanent: give up only after the event has failed this way for so long; 0 at once
 }
 
 // Error is the form kept in last_error and in logs.
-func (f *Failure) Error() string {
-	s := fmt.Sprintf("[%s] %s: %s", f.Class, f.Code, f.Text)
-	if f.Hint != "" {
-		s += " (" + f.Hint + ")"
+func (f *Failure) Error() string { return f.Message().String() }
+
+// Message is Error with the steps of the hint.
+func (f *Failure) Message() diagnosis.Text {
+	message := diagnosis.Say(fmt.Sprintf("[%s] %s: %s", f.Class, f.Code, f.Text))
+	if f.Hint == nil {
+		return message
 	}
-	return s
+	return message.Say(" (").Then(f.Hint).Say(")")
 }
 
 // Result is what became of one record: a receipt, or a failure.
@@ -108,48 +111,6 @@ type Writer interface {
 	// Close waits for outstanding answers until ctx ends, then drops what is left: after it has
 	// returned, report is not called again and nothing more is written to Kafka.
 	Close(ctx context.Context) error
-}
-
-// SetupKind sorts set-up errors by the exit code they lead to.
-type SetupKind int
-
-// The kinds of set-up errors, each with its exit code.
-const (
-	SetupUsage       SetupKind = 2 // configuration or table cannot work as told
-	SetupNotFound    SetupKind = 4 // a named thing does not exist
-	SetupConflict    SetupKind = 5 // something else is in the way
-	SetupUnreachable SetupKind = 6 // a server does not answer: worth waiting for
-	SetupPermission  SetupKind = 7 // a privilege or ACL is missing
-)
-
-// SetupError is a problem that an operator must solve: the thing, why it cannot work, and the next step.
-type SetupError struct {
-	Kind   SetupKind
-	Thing  string // "table \"public\".\"outbox_events\"", "kafka.bootstrap.servers", …
-	Reason string
-	Fix    string // a statement or an action; several are separated by newlines
-	Err    error  // the driver's error, redacted; may be nil
-}
-
-// Error is one line: thing, reason, next step.
-func (e *SetupError) Error() string {
-	s := e.Thing + ": " + e.Reason
-	if e.Fix != "" {
-		s += "; " + strings.NewReplacer(";\n", "; ", "\n", "; ").Replace(e.Fix)
-	}
-	return s
-}
-
-// Unwrap gives the driver's error.
-func (e *SetupError) Unwrap() error { return e.Err }
-
-// AsSetup returns the SetupError in err's chain, or nil.
-func AsSetup(err error) *SetupError {
-	var s *SetupError
-	if errors.As(err, &s) {
-		return s
-	}
-	return nil
 }
 
 // CodePartitionBusy is the Failure.Code of a record for a partition that has not responded to an earlier write. The

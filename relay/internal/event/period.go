@@ -3,6 +3,7 @@ package event
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
@@ -22,7 +23,7 @@ func (p Period) IsZero() bool { return p.Since.IsZero() && p.Until.IsZero() }
 func (p Period) At(now time.Time) (Period, error) {
 	since, until := p.Since.At(now), p.Until.At(now)
 	if !until.IsZero() && !since.Before(until) {
-		return p, &SetupError{Kind: SetupUsage, Thing: "--since", Reason: "must be earlier than --until", Fix: "for example: --since 2h --until 1h"}
+		return p, diagnosis.Usage.New("--since", "must be earlier than --until").Say("for example: --since 2h --until 1h")
 	}
 	return Between(since, until), nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/payload/catalog"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/config"
@@ -19,8 +20,8 @@ func Catalog(cfg *config.Config) (*catalog.Catalog, error) {
 	}
 	schemas, err := catalog.Load(cfg.Catalog.Dir)
 	if err != nil {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "catalog.dir",
-			Reason: fmt.Sprintf("cannot load the schemas in %q", cfg.Catalog.Dir), Fix: err.Error()}
+		return nil, diagnosis.Usage.New("catalog.dir",
+			fmt.Sprintf("cannot load the schemas in %q", cfg.Catalog.Dir)).Then(diagnosis.Message(err))
 	}
 	return schemas, nil
 }
@@ -53,7 +54,7 @@ func (v validator) validate(e *event.Event) *event.Failure {
 		}
 	}
 	return &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_INVALID", Text: err.Error(),
-		Hint: hint + ", then run postrider events retry EVENT_ID"}
+		Hint: diagnosis.Say(hint + ", then run ").Run("postrider events retry EVENT_ID")}
 }
 
 // plaintext restores the fields that the writer encrypted. With an error it returns the stored payload, which a
@@ -75,9 +76,9 @@ func (v validator) plaintext(e *event.Event) ([]byte, error) {
 // CatalogProblems reports each broken schema as a problem of the configuration.
 func CatalogProblems(l *config.Loaded) (problems config.Problems) {
 	_, err := Catalog(&l.Config)
-	if e := event.AsSetup(err); e != nil {
-		for reason := range strings.SplitSeq(e.Fix, "\n") {
-			problems = append(problems, config.Problem{Where: l.Origin(e.Thing), Key: e.Thing, Reason: reason})
+	if e := diagnosis.As(err); e != nil {
+		for reason := range strings.SplitSeq(e.Fix.String(), "\n") {
+			problems = append(problems, config.ProblemAt(l.Origin(e.Thing), e.Thing, reason, nil))
 		}
 	}
 	return problems

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -50,8 +51,8 @@ func converterFor(cfg *config.Config, catalog db.Catalog, o registry.Options) (c
 		c.fields = append(c.fields, t.placement(f.Column))
 	}
 	if len(t.missing) > 0 {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "table " + catalog.Table, Reason: fmt.Sprintf("has no column %q, which the record settings name", t.missing[0]),
-			Fix: `correct the name, or write "name?" for a column that may be missing`}
+		return nil, diagnosis.Usage.New("table "+catalog.Table, fmt.Sprintf("has no column %q, which the record settings name", t.missing[0])).
+			Say(`correct the name, or write "name?" for a column that may be missing`)
 	}
 	if cfg.SchemaRegistry.URL != "" {
 		c.registry, err = registry.New(cfg, o)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/format/connect"
@@ -96,7 +97,7 @@ func apply(e *event.Event, rec *event.Record, steps ...func(*event.Event, *event
 			return failure
 		} else if err != nil {
 			return &event.Failure{Class: event.ClassPermanent, Code: "RECORD_NOT_CONVERTED", Text: err.Error(),
-				Hint: "fix the row or the record settings, then run postrider events retry EVENT_ID"}
+				Hint: diagnosis.Say("fix the row or the record settings, then run ").Run("postrider events retry EVENT_ID")}
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -23,7 +24,7 @@ import (
 
 // New is Load followed by Resolve, for commands that publish nothing: it never registers a schema. The Converter is
 // nil unless the record settings need one. warn, which may be nil, hears of problems that stop no event.
-func New(ctx context.Context, cfg *config.Config, kafka *cluster.Access, warn func(problem, remedy string)) (record.Encoder, *Converter, error) {
+func New(ctx context.Context, cfg *config.Config, kafka *cluster.Access, warn func(problem string, remedy diagnosis.Text)) (record.Encoder, *Converter, error) {
 	encoder, err := Load(cfg)
 	if err != nil {
 		return encoder, nil, err
@@ -33,7 +34,7 @@ func New(ctx context.Context, cfg *config.Config, kafka *cluster.Access, warn fu
 
 // Resolve applies the settings that depend on the types of the table's columns.
 func Resolve(ctx context.Context, cfg *config.Config, kafka *cluster.Access, encoder record.Encoder, log *slog.Logger) (record.Encoder, error) {
-	warn := func(problem, remedy string) { log.Warn(problem, "hint", remedy) }
+	warn := func(problem string, remedy diagnosis.Text) { log.Warn(problem, "hint", remedy) }
 	encoder, _, err := resolve(ctx, cfg, kafka, encoder, registry.Options{Warn: warn})
 	return encoder, err
 }
@@ -110,6 +111,6 @@ func ResolveJSON(ctx context.Context, cfg *config.Config, encoder record.Encoder
 			return encoder, fmt.Errorf("read the payload column's type: %w", err)
 		}
 	}
-	return encoder, &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + cfg.Outbox.Table, Err: &backend.MissingError{},
-		Reason: "does not exist or has no readable payload column", Fix: "check outbox.table, outbox.columns.payload and the SELECT privilege"}
+	return encoder, diagnosis.NotFound.New("table "+cfg.Outbox.Table,
+		"does not exist or has no readable payload column").Wrap(&backend.MissingError{}).Say("check outbox.table, outbox.columns.payload and the SELECT privilege")
 }

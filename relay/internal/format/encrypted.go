@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/event"
 )
@@ -36,17 +37,17 @@ func (c idCheck) validate(e *event.Event) *event.Failure {
 	switch err := c.decrypt(e.ID, published); {
 	case c.prefix != "" && c.decrypt(strings.TrimPrefix(e.ID, c.prefix), e.Payload) == nil:
 		failure.Text = "the writer encrypted fields for the event id without outbox.event_id_prefix, so consumers could not decrypt them"
-		failure.Hint = "remove the prefix if the ids are unique without it, or have the writer encrypt for the prefixed id"
+		failure.Hint = diagnosis.Say("remove the prefix if the ids are unique without it, or have the writer encrypt for the prefixed id")
 	case errors.Is(err, protect.ErrOtherEvent):
 		failure.Text = "an encrypted field was altered or belongs to another event id, so consumers could not decrypt it"
-		failure.Hint = "map outbox.columns.event_id to the id that the writer encrypts for, or fix the row"
+		failure.Hint = diagnosis.Say("map outbox.columns.event_id to the id that the writer encrypts for, or fix the row")
 	case err != nil && c.prefix != "":
 		failure.Text = "encrypted fields are bound to the event id, which outbox.event_id_prefix changes, and the relay lacks the key to check them"
-		failure.Hint = "set protect.encryption_key_file to the writer's keys and restart the relay"
+		failure.Hint = diagnosis.Say("set protect.encryption_key_file to the writer's keys and restart the relay")
 	default:
 		return nil
 	}
-	failure.Hint += "; then run postrider events retry EVENT_ID"
+	failure.Hint = failure.Hint.Say("; then run ").Run("postrider events retry EVENT_ID")
 	return failure
 }
 

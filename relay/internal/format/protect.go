@@ -4,13 +4,14 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
 )
 
-// Protection reads the configured key files. An error is a *event.SetupError that names the configuration key.
+// Protection reads the configured key files. An error is a Diagnosis that names the configuration key.
 func Protection(cfg *config.Config) (o protect.Options, err error) {
 	o.Rules = cfg.Protect.Rules
 	if file := cfg.Protect.EncryptionKeyFile; file != "" {
@@ -27,9 +28,9 @@ func Protection(cfg *config.Config) (o protect.Options, err error) {
 }
 
 func keyFileError(key, args string, err error) error {
-	setup := &event.SetupError{Kind: event.SetupUsage, Thing: key, Reason: err.Error()}
+	setup := diagnosis.Usage.New(key, err.Error())
 	if _, unread := errors.AsType[*fs.PathError](err); unread { // An error about the content has its own remedy.
-		setup.Fix = "correct the path or restore the file; for a first key, run postrider keys create " + args
+		setup.Fix = diagnosis.Say("correct the path or restore the file; for a first key, run postrider keys create " + args)
 	}
 	return setup
 }
@@ -41,13 +42,13 @@ func addRules(encoder *record.Encoder, o protect.Options) (*protect.Protector, e
 	}
 	p, err := protect.New(o)
 	if err != nil {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "protect.rules", Reason: err.Error()}
+		return nil, diagnosis.Usage.New("protect.rules", err.Error())
 	}
 	encoder.Transform = func(e *event.Event) ([]byte, *event.Failure) {
 		payload, err := p.Apply(e.ID, e.Type, e.Payload)
 		if err != nil {
 			return nil, &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_NOT_PROTECTED", Text: err.Error(),
-				Hint: "fix the row or protect.rules, then run postrider events retry EVENT_ID"}
+				Hint: diagnosis.Say("fix the row or protect.rules, then run ").Run("postrider events retry EVENT_ID")}
 		}
 		return payload, nil
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/format/registry"
@@ -61,7 +62,7 @@ func (c *Converter) valueTarget(e *event.Event, topic string) registry.Target {
 
 // CheckRegistry returns what would stop the events of the configured topics and those like the sampled ones. It needs
 // no database, and registers nothing.
-func CheckRegistry(ctx context.Context, cfg *config.Config, kafka *cluster.Access, sample []event.EventRow, warn func(problem, remedy string)) (failures []*event.Failure, _ error) {
+func CheckRegistry(ctx context.Context, cfg *config.Config, kafka *cluster.Access, sample []event.EventRow, warn func(problem string, remedy diagnosis.Text)) (failures []*event.Failure, _ error) {
 	if !usesRegistry(cfg.Record.Key.Format) && !usesRegistry(cfg.Record.Value.Format) {
 		return nil, nil
 	}

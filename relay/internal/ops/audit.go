@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/position"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
@@ -122,11 +123,11 @@ func Audited(ctx context.Context, table *sqlstore.Admin, a Audit, action string,
 		inserting = ctx
 	}
 	if err := log.Insert(inserting, &entry); err != nil {
-		setup := event.AsSetup(err)
+		setup := diagnosis.As(err)
 		if setup == nil && !a.BestEffort {
 			return "", err
 		}
-		if !a.implicit || setup == nil || setup.Kind != event.SetupNotFound {
+		if !a.implicit || setup == nil || setup.Kind != diagnosis.NotFound {
 			warn(fmt.Sprintf("this action (%s) is not audited: %v", action, err))
 		}
 		_, err = act()

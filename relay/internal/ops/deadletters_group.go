@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -81,7 +82,7 @@ func (g GroupDeadLetters) List(ctx context.Context, f deadletters.Filter, after 
 	var last deadLetterCursor
 	if after != "" {
 		if _, err := fmt.Sscanf(after, deadLetterCursorFormat, &last[0], &last[1], &last[2]); err != nil || last.String() != after {
-			return page, &event.SetupError{Kind: event.SetupUsage, Thing: "after", Reason: "is not a cursor", Fix: "pass next from the previous page"}
+			return page, diagnosis.Usage.New("after", "is not a cursor").Say("pass next from the previous page")
 		}
 		f.Since = time.UnixMilli(last[0])
 	}
@@ -132,7 +133,7 @@ func (g GroupDeadLetters) Get(ctx context.Context, id string) (*deadletters.Full
 		found, err = topic.Get(ctx, id)
 		return err
 	})
-	if setup := event.AsSetup(err); err != nil && (setup == nil || setup.Kind != event.SetupNotFound) {
+	if setup := diagnosis.As(err); err != nil && (setup == nil || setup.Kind != diagnosis.NotFound) {
 		return nil, err
 	}
 	for i := range slices.Backward(found) {
@@ -140,16 +141,16 @@ func (g GroupDeadLetters) Get(ctx context.Context, id string) (*deadletters.Full
 			return &found[i], nil
 		}
 	}
-	return nil, &event.SetupError{Kind: event.SetupNotFound, Thing: "dead-letter record " + id, Reason: "not found for group " + g.Name,
-		Fix: "check the group's list; old records expire with the topic's retention"}
+	return nil, diagnosis.NotFound.New("dead-letter record "+id, "not found for group "+g.Name).
+		Say("check the group's list; old records expire with the topic's retention")
 }
 
 // Restrict limits an act to the group and to one of the outbox's topics.
 func (g GroupDeadLetters) Restrict(act deadletters.Act) (deadletters.Act, error) {
 	act.Filter, act.FieldRules = g.narrow(act.Filter), len(g.cfg.Protect.Rules) > 0
 	if !slices.Contains(g.Topics, act.Filter.Topic) {
-		return act, &event.SetupError{Kind: event.SetupUsage, Thing: "origin", Reason: "must be a topic of this outbox that the group reads",
-			Fix: "use " + strings.Join(g.Topics, " or ")}
+		return act, diagnosis.Usage.New("origin", "must be a topic of this outbox that the group reads").
+			Say("use " + strings.Join(g.Topics, " or "))
 	}
 	return act, nil
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -95,7 +96,7 @@ func StatusLabel(r *event.EventRow) string {
 	return r.Status
 }
 
-// GetEvent returns an event with its payload, or an event.SetupNotFound error.
+// GetEvent returns an event with its payload, or an NotFound error.
 func GetEvent(ctx context.Context, store store.Outbox, id string) (event.EventRow, error) {
 	row, found, err := store.Get(ctx, id)
 	if err == nil && !found {
@@ -108,9 +109,9 @@ func GetEvent(ctx context.Context, store store.Outbox, id string) (event.EventRo
 var ErrNoSuchEvent = errors.New("no such event")
 
 func eventNotFound(id string) error {
-	fix := "check the id with postrider events list; sent events may have been pruned"
+	fix := diagnosis.Say("check the id with ").Run("postrider events list").Say("; sent events may have been pruned")
 	if _, err := strconv.Atoi(id); err == nil {
-		fix = "use the EVENT ID column of postrider events list, not ROW"
+		fix = diagnosis.Say("use the EVENT ID column of ").Run("postrider events list").Say(", not ROW")
 	}
-	return &event.SetupError{Kind: event.SetupNotFound, Thing: "event " + id, Reason: "not found", Fix: fix, Err: ErrNoSuchEvent}
+	return diagnosis.NotFound.New("event "+id, "not found").Wrap(ErrNoSuchEvent).Then(fix)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/duration"
@@ -95,7 +96,7 @@ func setFilter(f *event.Filter, name, value string) (err error) {
 }
 
 func badFilter(name, reason, fix string) error {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "filter " + name, Reason: reason, Fix: fix}
+	return diagnosis.Usage.New("filter "+name, reason).Say(fix)
 }
 
 // FilterValues is the inverse of ParseFilter, without the paging parameters limit and after.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 func FuzzFilterSurvivesARoundTrip(f *testing.F) {
@@ -17,7 +17,7 @@ func FuzzFilterSurvivesARoundTrip(f *testing.F) {
 		query, _ := url.ParseQuery(raw)
 		want, err := ParseFilter(query, "after")
 		if err != nil {
-			require.Equal(t, event.SetupUsage, event.AsSetup(err).Kind)
+			require.Equal(t, diagnosis.Usage, diagnosis.As(err).Kind)
 			return
 		}
 		got, err := ParseFilter(FilterValues(want))

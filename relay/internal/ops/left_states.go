@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/adopt/infer"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -20,7 +21,7 @@ const (
 
 // LeftState returns a refusal if a first start would publish past a row that the old relay left failed or claimed, under a
 // status that the configuration does not know. In log-only mode it looks at the rows of the snapshot, and needs no queue.
-func LeftState(ctx context.Context, cfg *store.Target, queue store.Queue) (refusal *event.SetupError, err error) {
+func LeftState(ctx context.Context, cfg *store.Target, queue store.Queue) (refusal *diagnosis.Diagnosis, err error) {
 	if cfg.Outbox.Preset != "none" || cfg.Relay.Claim != event.ClaimLanes {
 		return nil, nil
 	}
@@ -34,7 +35,7 @@ func LeftState(ctx context.Context, cfg *store.Target, queue store.Queue) (refus
 	return refusal, err
 }
 
-func leftState(ctx context.Context, counter event.Admin, table *sqlstore.Admin) (*event.SetupError, error) {
+func leftState(ctx context.Context, counter event.Admin, table *sqlstore.Admin) (*diagnosis.Diagnosis, error) {
 	if n, err := counter.CountUnknown(ctx); err != nil || n.Value == 0 {
 		return nil, err
 	}
@@ -49,10 +50,10 @@ func leftState(ctx context.Context, counter event.Admin, table *sqlstore.Admin) 
 	if err != nil || i < 0 {
 		return nil, err
 	}
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "outbox.states",
-		Reason: fmt.Sprintf("does not say what %.40q means; event %.100q has that status, and other events of its key would be published without it", left[i].Status, left[i].ID),
-		Fix: "to publish such rows in their place, set outbox.states.failed or outbox.states.sending to that value, or add it to outbox.states.new\n" +
+	return diagnosis.Usage.New("outbox.states",
+		fmt.Sprintf("does not say what %.40q means; event %.100q has that status, and other events of its key would be published without it", left[i].Status, left[i].ID)).
+		Say("to publish such rows in their place, set outbox.states.failed or outbox.states.sending to that value, or add it to outbox.states.new\n" +
 			"to hold their keys until you retry or discard them, set outbox.states.dead to it\n" +
 			"to never publish them, give them a status such as SKIPPED\n" +
-			"list all such rows: postrider events list --status UNKNOWN"}, nil
+			"list all such rows: ").Run("postrider events list --status UNKNOWN"), nil
 }

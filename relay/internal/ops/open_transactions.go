@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 )
@@ -136,7 +137,7 @@ func (t OpenTransaction) Place() string {
 }
 
 // Fix has one step per line. It does not offer an abort outright, which would break a live transaction's atomicity.
-func (t OpenTransaction) Fix() string {
+func (t OpenTransaction) Fix() diagnosis.Text {
 	timeout := "after the producer's transaction.timeout.ms"
 	if t.timeout > 0 {
 		timeout = t.timeout.String() + " after it began"
@@ -145,6 +146,5 @@ func (t OpenTransaction) Fix() string {
 	if t.id == "" {
 		fix += "to see its id, run this again as a user with Read on the topic and Describe on all transactional ids (Kafka 3.0 or later)\n"
 	}
-	return fix + fmt.Sprintf("if it outlasts that timeout, abort it only if this lists it: kafka-transactions.sh --bootstrap-server %s find-hanging --topic %s --partition %d",
-		shellquote.Word(cmp.Or(t.broker, "BROKER")), t.Topic, t.Partition)
+	return diagnosis.Say(fix + "if it outlasts that timeout, abort it only if this lists it: ").Run(fmt.Sprintf("kafka-transactions.sh --bootstrap-server %s find-hanging --topic %s --partition %d", shellquote.Word(cmp.Or(t.broker, "BROKER")), t.Topic, t.Partition))
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -30,7 +31,7 @@ type Plan struct {
 // It rejects an empty filter.
 func PlanRepair(ctx context.Context, store store.Outbox, verb string, filter event.Filter, o RepairOptions) (*Plan, error) {
 	if !Selective(filter) {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: verb, Reason: "no events selected", Fix: "select events by id, status or another filter"}
+		return nil, diagnosis.Usage.New(verb, "no events selected").Say("select events by id, status or another filter")
 	}
 	r := newRepair(store, verb, o)
 	if verb == "replay" {

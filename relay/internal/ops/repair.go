@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -66,7 +67,7 @@ type Repair struct {
 
 	Period  event.Period `json:"-"` // a replay's, as times, so that it can continue
 	More    bool         `json:"-"` // more events match than the limit allows
-	Refused []error      `json:"-"` // a *event.SetupError for each event selected by id that cannot be changed
+	Refused []error      `json:"-"` // a *diagnosis.Diagnosis for each event selected by id that cannot be changed
 }
 
 // Retry makes the matching FAILED, DEAD and abandoned events due now. An empty filter matches all of them.
@@ -192,7 +193,7 @@ func (r *repair) checkTopic(ctx context.Context) error {
 		return nil
 	}
 	if _, failure := new(record.Router).Route(&event.Event{Topic: r.ToTopic}); failure != nil {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "retry", Reason: failure.Text, Fix: "correct the topic's name"}
+		return diagnosis.Usage.New("retry", failure.Text).Say("correct the topic's name")
 	}
 	return r.store.Can(ctx, store.Redirect)
 }
@@ -249,8 +250,8 @@ func (r *repair) missed(p *Plan, done int64) error {
 	if r.verb != "discard" || done >= p.Done || !p.scheduled {
 		return nil
 	}
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "discard", Fix: "see their state with: postrider events list",
-		Reason: fmt.Sprintf("%d of the selected events came due or changed meanwhile, and may be published", p.Done-done)}
+	return diagnosis.Conflict.New("discard",
+		fmt.Sprintf("%d of the selected events came due or changed meanwhile, and may be published", p.Done-done)).Say("see their state with: ").Run("postrider events list")
 }
 
 // eligibleStates narrows the filter's states to those that the repair applies to.
@@ -317,14 +318,14 @@ func (r *repair) refusals(ctx context.Context, filter event.Filter) (refused []e
 			refused = append(refused, eventNotFound(id))
 		case rows[i].Status == store.Unconfirmed:
 			refused = append(refused, eventSkipped(id, "it is not known whether the log position has passed it",
-				"check that a relay is running, and that this user can read the position: postrider source show"))
+				diagnosis.Say("check that a relay is running, and that this user can read the position: ").Run("postrider source show")))
 		case !r.appliesTo(&rows[i]) && slices.Contains(r.states, event.StateSent):
-			refused = append(refused, eventSkipped(id, "it is "+StatusLabel(&rows[i]), "replay applies to SENT events; use retry for FAILED and DEAD ones"))
+			refused = append(refused, eventSkipped(id, "it is "+StatusLabel(&rows[i]), diagnosis.Say("replay applies to SENT events; use retry for FAILED and DEAD ones")))
 		case !r.appliesTo(&rows[i]) && !slices.ContainsFunc(eligible, hasID):
 			refused = append(refused, eventSkipped(id, "it is "+StatusLabel(&rows[i]),
-				r.verb+" applies to "+r.stateNames+" events, and to SENDING events whose claim has expired or scheduled events that are not due yet"))
+				diagnosis.Say(r.verb+" applies to "+r.stateNames+" events, and to SENDING events whose claim has expired or scheduled events that are not due yet")))
 		case !slices.ContainsFunc(matching, hasID):
-			refused = append(refused, eventSkipped(id, "it does not match the filters", "select it by id alone"))
+			refused = append(refused, eventSkipped(id, "it does not match the filters", diagnosis.Say("select it by id alone")))
 		}
 	}
 	return refused, nil
@@ -334,6 +335,6 @@ func (r *repair) appliesTo(row *event.EventRow) bool {
 	return slices.Contains(r.states, row.State) && (r.resends || !row.Discarded)
 }
 
-func eventSkipped(id, why, fix string) error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "event " + id, Reason: "skipped because " + why, Fix: fix}
+func eventSkipped(id, why string, fix diagnosis.Text) error {
+	return diagnosis.Conflict.New("event "+id, "skipped because "+why).Then(fix)
 }

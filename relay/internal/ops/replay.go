@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -46,7 +47,7 @@ func Replay(ctx context.Context, store store.Outbox, filter event.Filter, o Repl
 func (r *repair) planReplay(ctx context.Context, filter event.Filter) (*Plan, error) {
 	p := &Plan{Repair: Repair{DryRun: r.DryRun}, verb: r.verb, filter: filter}
 	if slices.ContainsFunc(filter.States, func(s event.State) bool { return s != event.StateSent }) {
-		return p, &event.SetupError{Kind: event.SetupUsage, Thing: "replay", Reason: "only SENT events can be replayed", Fix: "use retry for FAILED and DEAD events"}
+		return p, diagnosis.Usage.New("replay", "only SENT events can be replayed").Say("use retry for FAILED and DEAD events")
 	}
 	if err := r.store.Can(ctx, store.History); err != nil {
 		return p, err
@@ -86,12 +87,12 @@ func (r *repair) checkAge(ctx context.Context, rows []event.EventRow) error {
 			return nil
 		}
 		cause = fmt.Sprintf("event %q has no created_at", rows[i].ID)
-	} else if event.AsSetup(err) == nil {
+	} else if diagnosis.As(err) == nil {
 		return err
 	}
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "replay", Err: ErrNoAge,
-		Reason: ErrNoAge.Error() + ", because their records cannot carry their age: " + cause,
-		Fix:    "if no inbox was pruned of these events, or applying them twice does no harm, pass --no-header"}
+	return diagnosis.Usage.New("replay",
+		ErrNoAge.Error()+", because their records cannot carry their age: "+cause).Wrap(ErrNoAge).
+		Say("if no inbox was pruned of these events, or applying them twice does no harm, pass --no-header")
 }
 
 // selectSent returns the row ids to replay, in order, and the first rows. Selecting them all in advance keeps a
@@ -112,7 +113,7 @@ func (r *repair) selectSent(ctx context.Context, filter event.Filter, p *Plan) (
 			return nil, nil, fmt.Errorf("look up events: %w", err)
 		}
 		for _, refusal := range refused {
-			if event.AsSetup(refusal).Kind == event.SetupConflict {
+			if diagnosis.As(refusal).Kind == diagnosis.Conflict {
 				res.Skipped++
 			}
 		}
@@ -195,9 +196,9 @@ func (o *ReplayOptions) awaitRoom(ctx context.Context, table *sqlstore.Admin, ro
 		case n+rows <= replayBacklog:
 			return nil
 		case time.Now().After(deadline):
-			return &event.SetupError{Kind: event.SetupConflict, Thing: "replay",
-				Reason: fmt.Sprintf("stopped after waiting %s: at least %d events are still queued, failed or dead", wait, n),
-				Fix:    "check that a relay is running and can reach Kafka: postrider status\nretry or discard dead events"}
+			return diagnosis.Conflict.New("replay",
+				fmt.Sprintf("stopped after waiting %s: at least %d events are still queued, failed or dead", wait, n)).
+				Say("check that a relay is running and can reach Kafka: ").Run("postrider status").Say("\nretry or discard dead events")
 		}
 		report(true)
 		if !task.Sleep(ctx, 100*time.Millisecond) {

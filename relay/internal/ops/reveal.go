@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -123,9 +124,9 @@ func AuditReveal(ctx context.Context, store store.Outbox, audit Audit, what Audi
 	if err = table.Insert(ctx, &entry); err == nil {
 		err = table.Update(ctx, entry.ID, 1, "completed")
 	}
-	if setup := event.AsSetup(err); setup != nil {
-		return "", &event.SetupError{Kind: event.SetupConflict, Thing: "payload", Fix: setup.Fix, Err: ErrNotAudited,
-			Reason: "not shown, because the access cannot be audited: " + setup.Thing + ": " + setup.Reason}
+	if setup := diagnosis.As(err); setup != nil {
+		return "", diagnosis.Conflict.New("payload",
+			"not shown, because the access cannot be audited: "+setup.Thing+": "+setup.Reason).Wrap(ErrNotAudited).Then(setup.Fix)
 	}
 	return entry.ID, err
 }

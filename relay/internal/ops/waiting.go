@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -17,10 +18,10 @@ const unconfirmed = store.Unconfirmed
 // Waiting says why an event has not been sent.
 type Waiting struct {
 	// Reason is discarded, dead, unconfirmed, unknown_status, claimed, blocked, not_due or due.
-	Reason       string `json:"reason"`
-	Message      string `json:"message"`
-	BlockedBy    *Event `json:"blocked_by,omitempty"`
-	ClaimExpired bool   `json:"-"`
+	Reason       string         `json:"reason"`
+	Message      diagnosis.Text `json:"message"`
+	BlockedBy    *Event         `json:"blocked_by,omitempty"`
+	ClaimExpired bool           `json:"-"`
 }
 
 // WhyWaiting returns nil for an event that was sent.
@@ -29,14 +30,14 @@ func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row
 	case row.State == event.StateSent:
 		return nil, nil
 	case row.Discarded:
-		return &Waiting{Reason: "discarded", Message: "discarded by an operator; it will not be sent"}, nil
+		return &Waiting{Reason: "discarded", Message: diagnosis.Say("discarded by an operator; it will not be sent")}, nil
 	case row.State == event.StateDead:
-		const dead = "dead; fix the cause and run postrider events retry EVENT_ID, or postrider events discard EVENT_ID --reason TEXT"
+		var dead = diagnosis.Say("dead; fix the cause and run ").Run("postrider events retry EVENT_ID").Say(", or ").Run("postrider events discard EVENT_ID --reason TEXT")
 		return &Waiting{Reason: "dead", Message: advice.Invocation{EventID: row.ID}.Complete(dead)}, nil
 	case row.Status == unconfirmed:
-		return &Waiting{Reason: "unconfirmed", Message: "it is not known whether the log position has passed this row; see postrider source show"}, nil
+		return &Waiting{Reason: "unconfirmed", Message: diagnosis.Say("it is not known whether the log position has passed this row; see ").Run("postrider source show")}, nil
 	case row.State == event.StateUnknown:
-		return &Waiting{Reason: "unknown_status", Message: "its status is not in outbox.states, so no relay reads it"}, nil
+		return &Waiting{Reason: "unknown_status", Message: diagnosis.Say("its status is not in outbox.states, so no relay reads it")}, nil
 	}
 	older, err := blockingEvent(ctx, cfg, store, row)
 	switch {
@@ -46,19 +47,19 @@ func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row
 		return describeClaim(ctx, cfg, store, row)
 	case older != nil && older.BlocksKey:
 		return &Waiting{Reason: "blocked", BlockedBy: new(EventOf(older)),
-			Message: fmt.Sprintf("blocked by the older event %s of its key, which is not due until %s", older.ID, older.NextRetryAt.Format(time.RFC3339))}, nil
+			Message: diagnosis.Say(fmt.Sprintf("blocked by the older event %s of its key, which is not due until %s", older.ID, older.NextRetryAt.Format(time.RFC3339)))}, nil
 	case older != nil:
 		return &Waiting{Reason: "blocked", BlockedBy: new(EventOf(older)),
-			Message: fmt.Sprintf("blocked by the older event %s of its key, which is %s", older.ID, older.State)}, nil
+			Message: diagnosis.Say(fmt.Sprintf("blocked by the older event %s of its key, which is %s", older.ID, older.State))}, nil
 	case row.BlocksKey:
-		const why = ", and blocks its key because it is not scheduled; check its writer's clock and time zone and outbox.schedule_margin, " +
-			"or send it now: postrider events retry EVENT_ID"
-		return &Waiting{Reason: "not_due", Message: "not due until " + row.NextRetryAt.Format(time.RFC3339) + advice.Invocation{EventID: row.ID}.Complete(why)}, nil
+		var why = diagnosis.Say(", and blocks its key because it is not scheduled; check its writer's clock and time zone and outbox.schedule_margin, " +
+			"or send it now: ").Run("postrider events retry EVENT_ID")
+		return &Waiting{Reason: "not_due", Message: diagnosis.Say("not due until " + row.NextRetryAt.Format(time.RFC3339)).Then(advice.Invocation{EventID: row.ID}.Complete(why))}, nil
 	}
 	if sqlstore.NotDue(row) {
-		return &Waiting{Reason: "not_due", Message: "not due until " + row.NextRetryAt.Format(time.RFC3339)}, nil
+		return &Waiting{Reason: "not_due", Message: diagnosis.Say("not due until " + row.NextRetryAt.Format(time.RFC3339))}, nil
 	}
-	return &Waiting{Reason: "due", Message: "due, and waiting for a relay; if this lasts, see postrider status and the relay's log"}, nil
+	return &Waiting{Reason: "due", Message: diagnosis.Say("due, and waiting for a relay; if this lasts, see ").Run("postrider status").Say(" and the relay's log")}, nil
 }
 
 // describeClaim asks the database, whose clock decides when a claim expires.
@@ -68,10 +69,9 @@ func describeClaim(ctx context.Context, cfg *config.Config, store store.Outbox, 
 		return nil, err
 	}
 	if len(expired) == 0 {
-		return &Waiting{Reason: "claimed", Message: fmt.Sprintf("claimed by a relay; a claim expires after %s", cfg.Relay.ClaimTimeout)}, nil
+		return &Waiting{Reason: "claimed", Message: diagnosis.Say(fmt.Sprintf("claimed by a relay; a claim expires after %s", cfg.Relay.ClaimTimeout))}, nil
 	}
-	return &Waiting{Reason: "claimed", ClaimExpired: true, Message: fmt.Sprintf(
-		"its claim has expired after %s, and it is waiting for a relay to reclaim it; if this lasts, see postrider status and the relay's log", cfg.Relay.ClaimTimeout)}, nil
+	return &Waiting{Reason: "claimed", ClaimExpired: true, Message: diagnosis.Say(fmt.Sprintf("its claim has expired after %s, and it is waiting for a relay to reclaim it; if this lasts, see ", cfg.Relay.ClaimTimeout)).Run("postrider status").Say(" and the relay's log")}, nil
 }
 
 func blockingEvent(ctx context.Context, cfg *config.Config, store store.Outbox, row *event.EventRow) (*event.EventRow, error) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/decode/cloudevents"
 	"github.com/postrider/postrider/relay/internal/event"
 )
@@ -94,7 +95,7 @@ func (c *Encoder) applyContentMode(rec event.Record) (event.Record, *event.Failu
 		if err != nil {
 			return event.Record{}, &event.Failure{Class: event.ClassPermanent, Code: "INVALID_CLOUDEVENT",
 				Text: fmt.Sprintf("header %.64q %v", h.Name, err),
-				Hint: "correct the row's header, or add a ce_ header to record.headers.deny"}
+				Hint: diagnosis.Say("correct the row's header, or add a ce_ header to record.headers.deny")}
 		}
 		if attributes[name] = value; value != string(h.Value) {
 			rec.Headers[i].Value = []byte(value)

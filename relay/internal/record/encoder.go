@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -143,7 +144,7 @@ func envelope(e *event.Event) ([]byte, *event.Failure) {
 	if !json.Valid(e.Payload) {
 		return nil, &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_NOT_JSON",
 			Text: "the payload is not JSON, which record.envelope: json requires",
-			Hint: "set record.envelope: none, or write JSON payloads"}
+			Hint: diagnosis.Say("set record.envelope: none, or write JSON payloads")}
 	}
 	b := bytes.NewBuffer(make([]byte, 0, len(e.Payload)+192))
 	field := func(lead, name, value string) {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/column"
 )
@@ -14,7 +15,7 @@ func (c *Encoder) eventuateEnvelope(e *event.Event) ([]byte, *event.Failure) {
 	if !utf8.Valid(e.Payload) {
 		return nil, &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_NOT_TEXT",
 			Text: "the payload is not UTF-8 text, which record.envelope: eventuate requires",
-			Hint: "set record.envelope: none, or write text payloads"}
+			Hint: diagnosis.Say("set record.envelope: none, or write text payloads")}
 	}
 	headers := map[string]string{"ID": e.ID}
 	for _, h := range e.Headers {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -61,9 +62,9 @@ func (r *Router) Route(e *event.Event) (Destination, *event.Failure) {
 		d.Topic = r.Rename(d.Topic)
 	}
 	if reason := illegalTopic(d.Topic); reason != "" {
-		hint := "run postrider events retry EVENT_ID --to-topic NAME"
+		hint := diagnosis.Say("run ").Run("postrider events retry EVENT_ID --to-topic NAME")
 		if e.Topic == "" { // No route overrides a row's own topic.
-			hint += ", or add a route for this event type and retry the event"
+			hint = hint.Say(", or add a route for this event type and retry the event")
 		}
 		return d, &event.Failure{Class: event.ClassPermanent, Code: "INVALID_TOPIC_EXCEPTION",
 			Text: fmt.Sprintf("topic %q %s", clip(d.Topic, 64), reason), Hint: hint}

@@ -114,8 +114,8 @@ func TestRouter_IllegalTopics(t *testing.T) {
 		require.Equal(t, "INVALID_TOPIC_EXCEPTION", failure.Code)
 		require.Contains(t, failure.Text, why)
 		require.Less(t, len(failure.Text), 250, "names are clipped")
-		require.NotEmpty(t, failure.Hint)
-		require.NotContains(t, failure.Hint, "route", "none overrides the topic in a row")
+		require.NotEmpty(t, failure.Hint.String())
+		require.NotContains(t, failure.Hint.String(), "route", "none overrides the topic in a row")
 	}
 	for _, topic := range []string{"a", "...", "A-Z_0.9", strings.Repeat("x", 249)} {
 		_, failure := r.Route(&event.Event{Topic: topic})
@@ -125,7 +125,7 @@ func TestRouter_IllegalTopics(t *testing.T) {
 	require.Contains(t, failure.Text, "is empty")
 	_, failure = r.Route(&event.Event{AggregateType: "Ordre é"})
 	require.NotNil(t, failure, "the default template can make illegal names too")
-	require.Contains(t, failure.Hint, "add a route")
+	require.Contains(t, failure.Hint.String(), "add a route")
 }
 
 func TestClip(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
@@ -87,7 +87,7 @@ func (j *Job) failed(ctx context.Context, err error) time.Duration {
 	}
 	if err.Error() != j.failure || time.Since(j.loggedAt) > retentionReminder {
 		j.failure, j.loggedAt = err.Error(), time.Now()
-		j.Log.Warn("retention failed; relaying continues", "error", j.failure)
+		j.Log.Warn("retention failed; relaying continues", "error", err)
 	}
 	return retentionRetry
 }
@@ -96,7 +96,7 @@ func (j *Job) failed(ctx context.Context, err error) time.Duration {
 // rows. It returns nil in the other modes, since a Job checks before each pass.
 func CascadeGuard(ctx context.Context, cfg *config.Config, table Table, log *slog.Logger) task.Guard {
 	if Deletes(cfg) {
-		if warning := table.SQL().HiddenCascades(ctx); warning != "" {
+		if warning := table.SQL().HiddenCascades(ctx); warning != nil {
 			log.Warn("outbox table warning", "warning", warning)
 		}
 	}
@@ -105,7 +105,7 @@ func CascadeGuard(ctx context.Context, cfg *config.Config, table Table, log *slo
 	}
 	return func(ctx context.Context) error {
 		for task.Sleep(ctx, cascadeInterval) {
-			if err := table.SQL().CheckCascade(ctx); event.AsSetup(err) != nil {
+			if err := table.SQL().CheckCascade(ctx); diagnosis.As(err) != nil {
 				return err
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -35,7 +35,7 @@ func AwaitLock(ctx context.Context, table Table, waiting func(), f func(context.
 func WithLock(ctx context.Context, table Table, f func(context.Context) error) error {
 	lock, err := table.LockRetention(ctx)
 	switch {
-	case event.AsSetup(err) != nil:
+	case diagnosis.As(err) != nil:
 		return err
 	case err != nil:
 		return fmt.Errorf("take the retention lock: %w", err)

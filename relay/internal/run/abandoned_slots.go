@@ -25,7 +25,7 @@ func (s *supervisor) checkSlots(ctx context.Context, list *roster.Roster) {
 		if most = max(most, slot.RetainedBytes); !s.slots.logged[slot.Name] {
 			s.slots.logged[slot.Name] = true
 			problem := slot.Problem()
-			s.log.Warn(problem.Evidence, "advice", problem.Fix)
+			s.log.Warn(problem.Reason, "advice", problem.Fix)
 		}
 	}
 	s.slots.retained.Set(float64(most))

@@ -84,7 +84,7 @@ type app struct {
 
 // Run relays until ctx ends, then drains and returns nil. With UntilDrained it also returns nil once
 // nothing is due. It waits for a database or a Kafka that does not answer; what waiting cannot cure is
-// returned, as a *event.SetupError where an operator must act.
+// returned, as a Diagnosis where an operator must act.
 //
 // Run is for a process that only relays: it tunes the garbage collector. Inside a service, use [Embed].
 func Run(ctx context.Context, o Options) error {

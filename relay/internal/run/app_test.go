@@ -24,9 +24,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/tests/leak"
 	"github.com/postrider/postrider/schema"
@@ -361,15 +361,15 @@ func TestRun_WhatWaitingCannotCure(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, other.Close()) })
 	for name, c := range map[string]struct {
 		key, value string
-		kind       event.SetupKind
+		kind       diagnosis.Kind
 		says       string
 	}{
-		"no file":        {"database.url", "sqlite:" + filepath.Join(t.TempDir(), "none.db"), event.SetupNotFound, "none.db"},
-		"no table":       {"outbox.table", "nothing", event.SetupNotFound, "nothing"},
-		"no column":      {"outbox.columns.payload", "body", event.SetupUsage, "body"},
-		"Kafka property": {"kafka.lingerms", "7", event.SetupUsage, "linger.ms"},
-		"not a Kafka":    {"kafka.bootstrap.servers", talker(t, "HTTP/1.1 400 Bad Request\r\n\r\n"), event.SetupUsage, "bootstrap.servers"},
-		"address in use": {"http.listen", other.Addr().String(), event.SetupConflict, "http.listen"},
+		"no file":        {"database.url", "sqlite:" + filepath.Join(t.TempDir(), "none.db"), diagnosis.NotFound, "none.db"},
+		"no table":       {"outbox.table", "nothing", diagnosis.NotFound, "nothing"},
+		"no column":      {"outbox.columns.payload", "body", diagnosis.Usage, "body"},
+		"Kafka property": {"kafka.lingerms", "7", diagnosis.Usage, "linger.ms"},
+		"not a Kafka":    {"kafka.bootstrap.servers", talker(t, "HTTP/1.1 400 Bad Request\r\n\r\n"), diagnosis.Usage, "bootstrap.servers"},
+		"address in use": {"http.listen", other.Addr().String(), diagnosis.Conflict, "http.listen"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -378,12 +378,12 @@ func TestRun_WhatWaitingCannotCure(t *testing.T) {
 			good, had := r.cfg[c.key]
 			r.cfg[c.key] = c.value
 			err := r.run()
-			setup := event.AsSetup(err)
+			setup := diagnosis.As(err)
 			require.NotNil(t, setup, "%v", err)
 			require.Equal(t, c.kind, setup.Kind, "%v", err)
 			require.Contains(t, err.Error(), c.says)
 			require.NotContains(t, err.Error(), "\n", "one line")
-			require.NotEmpty(t, setup.Fix, "the next step")
+			require.NotEmpty(t, setup.Fix.String(), "the next step")
 			require.NotContains(t, r.notified(), "READY=1")
 
 			delete(r.cfg, c.key)
@@ -561,9 +561,9 @@ func TestRun_TwoWithOneInstance(t *testing.T) {
 	newer.cfg = maps.Clone(older.cfg)
 	end := newer.start()
 	err := <-done
-	setup := event.AsSetup(err)
+	setup := diagnosis.As(err)
 	require.NotNil(t, setup, "%v", err)
-	require.Equal(t, event.SetupConflict, setup.Kind)
+	require.Equal(t, diagnosis.Conflict, setup.Kind)
 	require.Contains(t, err.Error(), "kafka.group.instance.id till: another relay joined with the same id")
 	older.write(1)
 	older.until("the newer's work", func() bool { return older.count("SENT") == 2 })

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -48,11 +48,11 @@ func (a *app) awaitStep(ctx context.Context, what condition.Server, pending stri
 			}
 			return nil
 		}
-		setup := event.AsSetup(err)
+		setup := diagnosis.As(err)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if setup == nil || !a.waitsOut(err) && setup.Kind != event.SetupUnreachable {
+		if setup == nil || !a.waitsOut(err) && setup.Kind != diagnosis.Unreachable {
 			return err
 		}
 		if line := setup.Error(); line != said {
@@ -80,7 +80,7 @@ func (a *app) address(what condition.Server) string {
 
 // waits tells the log, health and the service manager what the start waits for, and why.
 func (a *app) waits(what condition.Server, why error) {
-	a.log.Warn("waiting for "+string(what), "error", why.Error())
+	a.log.Warn("waiting for "+string(what), "error", why)
 	a.condition.Enter(condition.Waiting, what, why)
 	a.o.Notify("STATUS=waiting for " + string(what))
 }

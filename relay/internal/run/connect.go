@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/kafka/copytopic"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
@@ -68,10 +69,10 @@ func (a *app) connect(ctx context.Context, table *openTable, flow *cluster.Flow,
 	}
 	a.createDeadLetterTopic(ctx)
 	for _, f := range flow.Topics.Check(ctx, ops.ConfiguredTopics(a.o.Config).Checked) {
-		if f.Minor {
-			a.log.Info("topic notice", "topic", f.Topic, "notice", f.Problem)
+		if f.Severity == diagnosis.Fact {
+			a.log.Info("topic notice", "topic", f.Topic, "notice", f.Reason)
 		} else {
-			adviceLog.Warn("topic warning", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
+			adviceLog.Warn("topic warning", "topic", f.Topic, "problem", f.Reason, "advice", f.Fix)
 		}
 	}
 	return nil
@@ -129,6 +130,6 @@ func (a *app) createDeadLetterTopic(ctx context.Context) {
 		a.log.Info("topic created", "topic", name)
 	case ctx.Err() == nil && !errors.Is(err, kerr.TopicAlreadyExists):
 		a.log.Warn("cannot create the dead-letter topic; check that it exists and that its max.message.bytes fits the largest event",
-			"topic", name, "error", err.Error())
+			"topic", name, "error", err)
 	}
 }

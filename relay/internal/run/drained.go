@@ -17,7 +17,7 @@ import (
 func (a *app) drainedReason(ctx context.Context) string {
 	counts, anyDue, err := a.finalCounts(ctx)
 	if err != nil {
-		a.log.Warn("cannot count the remaining events", "error", err.Error())
+		a.log.Warn("cannot count the remaining events", "error", err)
 		return "nothing is due for this relay"
 	}
 	var left []string
@@ -75,7 +75,7 @@ func (a *app) leftToOthers(ctx context.Context, counts event.Counts, anyDue bool
 		return err
 	})
 	if err != nil {
-		a.log.Warn("cannot list the other relays", "error", err.Error())
+		a.log.Warn("cannot list the other relays", "error", err)
 		owners = []string{"unknown"}
 	}
 	if len(owners) == 0 {

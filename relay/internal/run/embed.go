@@ -13,8 +13,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
@@ -138,11 +138,11 @@ func (e *Embedded) WakeOutbox(name string) {
 }
 
 func registrationError(outbox string, err error) error {
-	e := &event.SetupError{Kind: event.SetupConflict, Thing: fmt.Sprintf("metrics of outbox %q", outbox), Reason: err.Error(), Err: err,
-		Fix: "use another registry, or rename the relay's metrics with prometheus.WrapRegistererWithPrefix"}
+	e := diagnosis.Conflict.New(fmt.Sprintf("metrics of outbox %q", outbox), err.Error()).Wrap(err).
+		Say("use another registry, or rename the relay's metrics with prometheus.WrapRegistererWithPrefix")
 	if errors.As(err, new(prometheus.AlreadyRegisteredError)) {
 		e.Reason = "already registered by a running relay"
-		e.Fix = "give each outbox its own outbox.name, or wait for the previous Run to return"
+		e.Fix = diagnosis.Say("give each outbox its own outbox.name, or wait for the previous Run to return")
 	}
 	return e
 }

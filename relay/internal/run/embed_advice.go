@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -59,24 +59,24 @@ func classifySetting(key, value string) (needed, secret bool) {
 	return false, false
 }
 
-// completeError completes the commands in an error's message, and in the Fix of its SetupError.
+// completeError completes the commands in an error's message, and in the Fix of its Diagnosis.
 func completeError(in advice.Invocation, err error) error {
 	if err == nil {
 		return nil
 	}
-	complete := func(text string) string {
-		if text = in.Complete(text); in.Explain(text) != "" {
-			text += "\n" + in.Explain(text)
+	complete := func(text diagnosis.Text) diagnosis.Text {
+		if text = in.Complete(text); in.Explain(text.String()) != "" {
+			text = text.Say("\n" + in.Explain(text.String()))
 		}
 		return text
 	}
-	completed := &completedError{text: complete(err.Error()), causes: []error{err}}
+	completed := &completedError{text: complete(diagnosis.Message(err)).String(), causes: []error{err}}
 	if completed.text == err.Error() {
 		return err
 	}
-	if setup := event.AsSetup(err); setup != nil {
+	if setup := diagnosis.As(err); setup != nil {
 		adapted := *setup // Some errors are shared between outboxes.
-		adapted.Reason, adapted.Fix = in.Complete(setup.Reason), complete(setup.Fix)
+		adapted.Fix = complete(setup.Fix)
 		if setup.Error() == err.Error() {
 			return &adapted
 		}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -19,8 +19,8 @@ func TestEmbed_ReportsAFailedRunWithItsCommandUntilItIsFixed(t *testing.T) {
 	r, e := embedWith(t, map[string]string{"outbox.name": "passports", "outbox.table": "letters", "relay.lanes": "2", "kafka.client.id": "private"})
 	const command = "postrider --set outbox.name=passports --set outbox.table=letters --set relay.lanes=2 schema apply"
 	err := e.Run(t.Context())
-	require.IsType(t, &event.SetupError{}, err)
-	require.Contains(t, event.AsSetup(err).Fix, command)
+	require.IsType(t, &diagnosis.Diagnosis{}, err)
+	require.Contains(t, diagnosis.As(err).Fix.String(), command)
 	require.ErrorIs(t, e.Ready(), err)
 	require.Contains(t, ask(e.Handler(), "GET", "/").Body.String(), command)
 

@@ -118,7 +118,7 @@ func (h *host) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, errNotRunning):
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	case err != nil: // it names a token file, which is not for anonymous clients
-		run.failureLog.Do(func() { h.log.Error("cannot start the console", "error", err.Error()) })
+		run.failureLog.Do(func() { h.log.Error("cannot start the console", "error", err) })
 		http.Error(w, "the console is unavailable; see the relay's log", http.StatusServiceUnavailable)
 	case run.Misplaced(r, h.prefix):
 		const cause = "the relay's handler is not mounted at http.path_prefix"

@@ -21,7 +21,7 @@ func (a *app) checkFirstStart(ctx context.Context, table *openTable) error {
 	}
 	if !first {
 		for _, r := range table.refusals {
-			a.log.Warn("outbox table warning", "warning", r.Err.Error())
+			a.log.Warn("outbox table warning", "warning", r)
 		}
 		return nil
 	}

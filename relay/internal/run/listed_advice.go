@@ -3,7 +3,7 @@ package run
 import (
 	"errors"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -14,7 +14,7 @@ const fixTenantGone = "if the tenant was renamed, it is discovered under its new
 
 // withListedAdvice adapts an error's remedies to an outbox of a list.
 func (o *supervised) withListedAdvice(err error) error {
-	setup := event.AsSetup(err)
+	setup := diagnosis.As(err)
 	if setup == nil {
 		return err
 	}
@@ -22,9 +22,9 @@ func (o *supervised) withListedAdvice(err error) error {
 	adapted.Fix = advice.Invocation{Outbox: o.cfg.Outbox.Name}.Complete(setup.Fix)
 	// A tenant's outbox.table is not its own to change, and a new table would hide the renamed one.
 	if missing, ok := errors.AsType[*db.MissingError](err); ok && !missing.File && o.arrivals != nil {
-		adapted.Fix = fixTenantGone
+		adapted.Fix = diagnosis.Say(fixTenantGone)
 	}
-	if adapted.Fix == setup.Fix {
+	if adapted.Fix.String() == setup.Fix.String() {
 		return err
 	}
 	return &adapted

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
@@ -45,7 +45,7 @@ func TestAwait_NoLineAfterTheAnswer(t *testing.T) {
 		{slowAnswer - 1, nil, nil},
 		{slowAnswer + 1, nil, []string{"waiting for the database", "connected to the database"}},
 		{slowAnswer + 1, errors.New("no such table"), []string{"waiting for the database"}},
-		{1, &event.SetupError{Kind: event.SetupUnreachable}, []string{"waiting for the database", "connected to the database"}},
+		{1, &diagnosis.Diagnosis{Kind: diagnosis.Unreachable}, []string{"waiting for the database", "connected to the database"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log relaytest.SlowLog
@@ -55,7 +55,7 @@ func TestAwait_NoLineAfterTheAnswer(t *testing.T) {
 			err := a.await(t.Context(), condition.Database, func(context.Context) error {
 				time.Sleep(c.took)
 				err := first
-				if event.AsSetup(err) != nil {
+				if diagnosis.As(err) != nil {
 					first = nil
 				}
 				return err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
@@ -24,8 +24,8 @@ type accessState struct {
 
 // waitsOut reports whether err is a loss of access, and if so records that.
 func (a *app) waitsOut(err error) bool {
-	setup := event.AsSetup(err)
-	lost := a.access.had.Load() && setup != nil && setup.Kind == event.SetupPermission || a.awaitsRotation(err)
+	setup := diagnosis.As(err)
+	lost := a.access.had.Load() && setup != nil && setup.Kind == diagnosis.Permission || a.awaitsRotation(err)
 	if lost {
 		a.access.lost.Store(true)
 	}

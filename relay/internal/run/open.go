@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
@@ -16,8 +17,8 @@ type openTable struct {
 	store.Outbox
 	reader   *logonly.Reader // It is nil in the marking modes.
 	lanes    *ownedLanes
-	refusals []preflight.Refusal // They apply only to a first start.
-	release  func()              // It lets another outbox of the process have the table.
+	refusals diagnosis.List // They apply only to a first start.
+	release  func()         // It lets another outbox of the process have the table.
 }
 
 // open waits for the database. From then on the metrics and the console show the backlog, whether or not Kafka answers.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
@@ -64,7 +65,7 @@ func (a *app) loop(ctx context.Context) error {
 		if time.Since(began) > task.LongestWait {
 			wait, said = task.FirstWait, ""
 		}
-		setup := event.AsSetup(err)
+		setup := diagnosis.As(err)
 		switch {
 		case ctx.Err() != nil && a.o.UntilDrained:
 			return cmp.Or(a.failures.Explain(ctx, ""), fmt.Errorf("stopped before the outbox was drained: %w", context.Cause(ctx)))
@@ -77,13 +78,13 @@ func (a *app) loop(ctx context.Context) error {
 				said = err.Error()
 				a.waits(refuser(err), err)
 			}
-		case setup != nil && setup.Kind != event.SetupUnreachable:
+		case setup != nil && setup.Kind != diagnosis.Unreachable:
 			return err
 		case errors.Is(err, engine.ErrOwnershipLost):
 			a.log.Warn("outbox table lock lost (the database session ended or the table was replaced); restarting the relay")
 			wait = task.FirstWait
 		default:
-			a.log.Warn("relay failed; restarting", "error", err.Error())
+			a.log.Warn("relay failed; restarting", "error", err)
 		}
 		task.Sleep(ctx, wait)
 		wait = min(2*wait, task.LongestWait)

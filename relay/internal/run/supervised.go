@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -59,7 +59,7 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *
 		defer cancel(nil)
 		unregister, err := s.register(prometheus.Labels{"outbox": name}, a.collector(), o.restarts)
 		if err != nil {
-			a.log.Error("the outbox has no metrics", "error", registrationError(name, err).Error())
+			a.log.Error("the outbox has no metrics", "error", registrationError(name, err))
 			unregister = func() {}
 		}
 		o.keepRunning(ctx)
@@ -107,7 +107,7 @@ func (o *supervised) keepRunning(ctx context.Context) {
 // fail logs an error once, however often it recurs.
 func (o *supervised) fail(err error, first bool) {
 	if last := o.failure(); first || last.Error() != err.Error() {
-		o.log.Error("outbox failed; the others continue", "error", err.Error())
+		o.log.Error("outbox failed; the others continue", "error", err)
 	}
 	o.restarts.Inc()
 	o.condition.Enter(condition.Failed, "", err)
@@ -127,8 +127,8 @@ func (o *supervised) tableIsGone() bool {
 	if o.table.Load() != nil {
 		return o.condition.Get().Engine.DatabaseTrouble != ""
 	}
-	setup := event.AsSetup(o.failure())
-	return setup != nil && setup.Kind == event.SetupNotFound
+	setup := diagnosis.As(o.failure())
+	return setup != nil && setup.Kind == diagnosis.NotFound
 }
 
 func (o *supervised) stop() {

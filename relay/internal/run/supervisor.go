@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
@@ -87,7 +88,7 @@ func (s *supervisor) supervise(ctx context.Context) error {
 	for _, e := range s.o.Config.Outboxes() {
 		if e.LogOnly() && e.Discover != (config.Discover{}) {
 			s.log.Warn("a new tenant's log is read only once it is discovered; an event whose row is deleted before then is never published",
-				"entry", e.Label, "advice", "keep a new tenant's rows until postrider status shows that it has a relay")
+				"entry", e.Label, "advice", diagnosis.Say("keep a new tenant's rows until ").Run("postrider status").Say(" shows that it has a relay"))
 		}
 	}
 	s.reconcile(ctx, list) // a listed outbox does not wait for any discovery
@@ -175,7 +176,7 @@ func (s *supervisor) report(problems []error) {
 	var now []string
 	for _, p := range problems {
 		if now = append(now, p.Error()); !slices.Contains(known, p.Error()) {
-			s.log.Error("not every tenant can be relayed; running outboxes continue", "error", p.Error())
+			s.log.Error("not every tenant can be relayed; running outboxes continue", "error", p)
 		}
 	}
 	s.refused.Set(float64(len(now)))

@@ -8,9 +8,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
@@ -45,17 +45,17 @@ func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {
 	}
 	path := dburl.SQLiteFile(raw)
 	if path == "" {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "database.url", Reason: "invalid SQLite path",
-			Fix: "check the file name; write % as %25"}
+		return nil, diagnosis.Usage.New("database.url", "invalid SQLite path").
+			Say("check the file name; write % as %25")
 	}
-	missing := &event.SetupError{Kind: event.SetupNotFound, Thing: "database file " + path, Reason: "does not exist"}
+	missing := diagnosis.NotFound.New("database file "+path, "does not exist")
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		if _, err := os.Stat(filepath.Dir(path)); err != nil {
-			missing.Reason, missing.Fix = "its directory does not exist", "create the directory, or correct database.url"
+			missing.Reason, missing.Fix = "its directory does not exist", diagnosis.Say("create the directory, or correct database.url")
 			return nil, missing
 		}
 		if !create {
-			missing.Fix = "check the path in database.url\nfor a new database, create it with: postrider schema apply"
+			missing.Fix = diagnosis.Say("check the path in database.url\nfor a new database, create it with: ").Run("postrider schema apply")
 			return nil, missing
 		}
 	}
@@ -72,8 +72,8 @@ func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {
 		}
 	}
 	if err != nil {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "database file " + path, Reason: err.Error(),
-			Fix: "check that it is a SQLite database and that this user can read and write the file and its directory", Err: err}
+		return nil, diagnosis.Usage.New("database file "+path, err.Error()).Wrap(err).
+			Say("check that it is a SQLite database and that this user can read and write the file and its directory")
 	}
 	return db, nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/store/dropped"
@@ -63,7 +64,7 @@ func acceptLoss(checked error, log *slog.Logger) (lost bool, err error) {
 	if !errors.Is(checked, dropped.ErrDropped) {
 		return false, checked
 	}
-	refusal := event.AsSetup(checked)
+	refusal := diagnosis.As(checked)
 	orDiscard(log).Warn("a reset accepts the loss of a dropped table", "loss", refusal.Thing+" "+refusal.Reason)
 	return true, nil
 }
@@ -78,13 +79,13 @@ func onlyDropped(err error) error {
 
 // dropRefusal leaves it to the operator whether anything was lost. Only the dropped table knew, and a relay that cleared the
 // record whenever the table looked empty would race with another that was adding a row.
-func dropRefusal(table, states, consequence, fix string) error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + table, Err: dropped.ErrDropped,
-		Reason: "has held rows, and is now missing or new, so " + consequence,
-		Fix: "if no event was " + states + " when it was dropped, nothing is lost; stop all relays and run: postrider lanes reset\n" +
-			"otherwise " + fix + "\n" +
-			"tests that empty or recreate their tables but keep their Kafka need a new outbox.name for each run\n" +
-			"if a migration tool dropped it, exclude Postrider's tables there: see docs/reference/tables.md#migration-tools"}
+func dropRefusal(table, states, consequence string, fix diagnosis.Text) error {
+	return diagnosis.Conflict.New("table "+table,
+		"has held rows, and is now missing or new, so "+consequence).Wrap(dropped.ErrDropped).
+		Say("if no event was " + states + " when it was dropped, nothing is lost; stop all relays and run: ").Run("postrider lanes reset").
+		Say("\notherwise ").Then(fix).
+		Say("\ntests that empty or recreate their tables but keep their Kafka need a new outbox.name for each run\n" +
+		"if a migration tool dropped it, exclude Postrider's tables there: see docs/reference/tables.md#migration-tools")
 }
 
 func dropLedger(cfg *Target, table ...any) dropped.Ledger {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
@@ -95,9 +96,9 @@ func (c companionTable) Refusal(ctx context.Context, r *dropped.Record, exists b
 		return err
 	}
 	return dropRefusal(c.Name(), "failed, dead, discarded or redirected", "dead and discarded events may be published, and redirects are forgotten",
-		"restore it from a backup; the discards that were made after it stay lost\n"+
-			"or accept the loss: stop all relays and run: postrider lanes reset\n"+
-			"before you start the relays, mark as sent or move away the rows that must not be published; list them with: postrider events list --status new,failed")
+		diagnosis.Say("restore it from a backup; the discards that were made after it stay lost\n"+
+			"or accept the loss: stop all relays and run: ").Run("postrider lanes reset").
+			Say("\nbefore you start the relays, mark as sent or move away the rows that must not be published; list them with: ").Run("postrider events list --status new,failed"))
 }
 
 // guardedQueue keeps a running relay from publishing what it has read beside a recreated companion.
@@ -131,7 +132,7 @@ func (q *guardedQueue) Fetch(ctx context.Context, f event.Fetch) (event.Fetched,
 	}
 	q.trusted.Store(false)
 	if errors.Is(err, dropped.ErrKafka) { // An error would be reported as the database's.
-		q.guard.Log.Warn("waiting for Kafka", "error", err.Error())
+		q.guard.Log.Warn("waiting for Kafka", "error", err)
 		task.Sleep(ctx, 2*time.Second)
 		err = ctx.Err()
 	}

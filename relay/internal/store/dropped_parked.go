@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
@@ -88,10 +89,10 @@ func (p parkedTables) Refusal(ctx context.Context, r *dropped.Record, _ bool) er
 	}
 	events, state := p.Names()
 	return dropRefusal(events, "failed, dead, blocked, scheduled or queued by a replay or snapshot", "the failed, dead, blocked and scheduled events in it count as sent and are never published",
-		"restore it and "+state+" from a backup; the events that were parked after it stay lost\n"+
-			"or accept the loss: stop all relays and run: postrider lanes reset\n"+
-			"before you start the relays, list the lost events that still have an outbox row, including discarded ones: postrider verify\n"+
-			"and queue those that should be published now: postrider events replay EVENT_ID")
+		diagnosis.Say("restore it and "+state+" from a backup; the events that were parked after it stay lost\n"+
+			"or accept the loss: stop all relays and run: ").Run("postrider lanes reset").
+			Say("\nbefore you start the relays, list the lost events that still have an outbox row, including discarded ones: ").Run("postrider verify").
+			Say("\nand queue those that should be published now: ").Run("postrider events replay EVENT_ID"))
 }
 
 // sameOutbox compares the table's storage first. DELETE keeps that, so a test that empties its outbox with DELETE stops the relay.

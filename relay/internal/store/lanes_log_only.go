@@ -3,13 +3,13 @@ package store
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 )
 
-var errFewerLanes = &event.SetupError{Kind: event.SetupConflict, Thing: "relay.lanes",
-	Reason: "cannot be lowered with relay.after_send: leave, because that deletes the control topic and the log position in it",
-	Fix:    "keep the lane count; in this mode it affects only parked events"}
+var errFewerLanes = diagnosis.Conflict.New("relay.lanes",
+	"cannot be lowered with relay.after_send: leave, because that deletes the control topic and the log position in it").
+	Say("keep the lane count; in this mode it affects only parked events")
 
 // resetLogOnlyLanes binds the lanes to the parked table. Before the first start it also marks what a polling relay
 // published but did not mark, which the snapshot would publish again.

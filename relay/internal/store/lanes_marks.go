@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -20,8 +21,8 @@ func markSent(ctx context.Context, store Queue, sent []event.SentRow) (int, erro
 // mark writes the marks and reads them back, since a trigger or a row security policy can drop one silently.
 func mark(ctx context.Context, store Queue, marks []event.Outcome, sent []event.SentRow) error {
 	const perStatement = 2000
-	refused := &event.SetupError{Kind: event.SetupConflict, Thing: "lanes not reset",
-		Fix: "wait for the lock, or correct the constraint, trigger or policy to allow the update, then repeat the command"}
+	refused := &diagnosis.Diagnosis{Kind: diagnosis.Conflict, Thing: "lanes not reset",
+		Fix: diagnosis.Say("wait for the lock, or correct the constraint, trigger or policy to allow the update, then repeat the command")}
 	for part := range slices.Chunk(marks, perStatement) {
 		if _, err := store.Settle(ctx, part); err != nil {
 			refused.Reason, refused.Err = "events that are in Kafka cannot be marked as sent: "+err.Error(), err

@@ -63,7 +63,7 @@ func (s topicSearch) run(ctx context.Context, kind lineage.Search) error {
 	}
 	if err := s.readPages(search, kind, &report); err != nil && ctx.Err() == nil {
 		s.log.Warn("cannot check whether unsent events are already in their topics; if the database was restored or moved, some may be published again",
-			"error", err.Error())
+			"error", err)
 	}
 	return ctx.Err()
 }

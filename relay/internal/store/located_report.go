@@ -1,6 +1,10 @@
 package store
 
-import "log/slog"
+import (
+	"log/slog"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
+)
 
 // searchReport tells an operator what a search of the topics means for the unsent events.
 type searchReport struct {
@@ -25,7 +29,7 @@ func (l *eventList) add(id string) {
 func (r *searchReport) log(log *slog.Logger) {
 	if l := r.skipped; l.count > 0 {
 		log.Info("unsent events that are already in their topics count as sent", "events", l.count, "event_ids", l.ids,
-			"hint", "to resend one of them, run: postrider events replay EVENT_ID")
+			"hint", diagnosis.Say("to resend one of them, run: ").Run("postrider events replay EVENT_ID"))
 	}
 	if l := r.repeated; l.count > 0 {
 		log.Warn("unsent events match records in their topics, and may be repeats; they will be published again, because they may also be resends or new events",

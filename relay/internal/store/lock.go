@@ -3,11 +3,12 @@ package store
 import (
 	"context"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
-var errRelayRunning = &event.SetupError{Kind: event.SetupConflict, Thing: "outbox", Reason: "a relay is running on it",
-	Fix: "stop all relays (postrider status lists them), then repeat the command"}
+var errRelayRunning = diagnosis.Conflict.New("outbox", "a relay is running on it").
+	Say("stop all relays (").Run("postrider status").Say(" lists them), then repeat the command")
 
 // openExclusive opens a table under a name that no relay can have, so that its lock excludes them all.
 func openExclusive(ctx context.Context, cfg *Target, table event.Table, role Role) (Queue, error) {
@@ -28,7 +29,7 @@ func openPolled(ctx context.Context, cfg *Target) (q Queue, mode string, err err
 		if q, err = openAs(ctx, cfg, "log-only mode", table, Read); err == nil {
 			return q, table.AfterSend, nil
 		}
-		if setup := event.AsSetup(err); setup == nil || setup.Kind == event.SetupUnreachable {
+		if setup := diagnosis.As(err); setup == nil || setup.Kind == diagnosis.Unreachable {
 			return nil, "", err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
@@ -87,11 +88,11 @@ func (l *logOnly) withParked(ctx context.Context, f func(*parked.Table) error) e
 	return f(table)
 }
 
-// NotStarted returns a warning for a log-only configuration that no relay has started with, or "".
-func NotStarted(ctx context.Context, o Outbox) string {
+// NotStarted returns a warning for a log-only configuration that no relay has started with, or nil.
+func NotStarted(ctx context.Context, o Outbox) diagnosis.Text {
 	l, ok := o.(*logOnly)
 	if !ok {
-		return ""
+		return nil
 	}
 	var seq int64
 	err := l.withParked(ctx, func(table *parked.Table) (err error) {
@@ -99,14 +100,14 @@ func NotStarted(ctx context.Context, o Outbox) string {
 		return err
 	})
 	if err != nil || seq > 0 { // The command reports its own errors.
-		return ""
+		return nil
 	}
 	const warning = "log-only mode has not started, so unsent, failed and dead events in the outbox table may be left out\n"
 	if l.firstStartBegun(ctx) {
-		return warning + "  a relay has begun the first start; wait for it, or see its log if it has stopped"
+		return diagnosis.Say(warning + "  a relay has begun the first start; wait for it, or see its log if it has stopped")
 	}
-	return warning + "  if a relay is starting on a table that was never polled, wait for it\n" +
-		"  if the table was polled, use its former configuration, or stop the relays and run: postrider mode apply"
+	return diagnosis.Say(warning + "  if a relay is starting on a table that was never polled, wait for it\n" +
+		"  if the table was polled, use its former configuration, or stop the relays and run: ").Run("postrider mode apply")
 }
 
 // firstStartBegun looks for the checkpoint without a position that a relay commits before its snapshot.
@@ -202,8 +203,8 @@ func (l *logOnly) resolveUnknown(ctx context.Context) error {
 
 // unreadable reports whether err means that this user may not read the outbox table, or that it has gone.
 func unreadable(err error) bool {
-	setup := event.AsSetup(err)
-	return setup != nil && (setup.Kind == event.SetupPermission || setup.Kind == event.SetupNotFound)
+	setup := diagnosis.As(err)
+	return setup != nil && (setup.Kind == diagnosis.Permission || setup.Kind == diagnosis.NotFound)
 }
 
 // OpenLog fails if log-only mode would duplicate or strand events.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -16,7 +16,7 @@ import (
 
 // withOtherPrivileges adds to a permission error what else the first start needs, so that one round of GRANTs is enough.
 func withOtherPrivileges(ctx context.Context, cfg *Target, table *parked.Table, role Role, err error) error {
-	if setup := event.AsSetup(err); setup == nil || setup.Kind != event.SetupPermission || role != Check && role != Relay {
+	if setup := diagnosis.As(err); setup == nil || setup.Kind != diagnosis.Permission || role != Check && role != Relay {
 		return err
 	}
 	others := []error{table.CheckPrivileges(ctx)}
@@ -30,7 +30,7 @@ func withOtherPrivileges(ctx context.Context, cfg *Target, table *parked.Table, 
 		}
 	}
 	for _, other := range others {
-		if setup := event.AsSetup(other); setup != nil && !strings.Contains(event.AsSetup(err).Fix, setup.Fix) {
+		if setup := diagnosis.As(other); setup != nil && !strings.Contains(diagnosis.As(err).Fix.String(), setup.Fix.String()) {
 			err = preflight.Join(err, other)
 		}
 	}
@@ -40,13 +40,13 @@ func withOtherPrivileges(ctx context.Context, cfg *Target, table *parked.Table, 
 // parkedTablesMissing is the error of a command that does not create the tables. For doctor, which checks on the
 // relay's behalf, it includes the GRANTs.
 func parkedTablesMissing(ctx context.Context, cfg *Target, table *parked.Table, role Role, names []string) error {
-	missing := &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + strings.Join(names, ", "), Reason: "does not exist or is not accessible",
-		Fix: "start a relay, or run with this configuration: postrider schema apply"}
+	missing := diagnosis.NotFound.New("table "+strings.Join(names, ", "), "does not exist or is not accessible").
+		Say("start a relay, or run with this configuration: ").Run("postrider schema apply")
 	if role != Check {
-		missing.Fix += "\nif that is denied, " + db.ApplyAsAdministrator
+		missing.Fix = missing.Fix.Say("\nif that is denied, ").Then(db.ApplyAsAdministrator)
 		return missing
 	}
-	if denied := event.AsSetup(table.CheckPrivileges(ctx)); denied != nil {
+	if denied := diagnosis.As(table.CheckPrivileges(ctx)); denied != nil {
 		missing.Fix = denied.Fix
 	}
 	return preflight.Join(missing, checkSnapshotAccess(ctx, cfg, table))
@@ -82,10 +82,10 @@ func explainHidden(ctx context.Context, cfg *Target, err error) error {
 		denied = log.Check(ctx, true)
 		_ = log.Close()
 	}
-	setup := event.AsSetup(denied)
-	if setup == nil || setup.Kind != event.SetupPermission {
+	setup := diagnosis.As(denied)
+	if setup == nil || setup.Kind != diagnosis.Permission {
 		return err
 	}
-	setup.Fix += "\n" + parked.Remedies(hidden, cfg.Outbox.Table)
+	setup.Fix = setup.Fix.Say("\n").Then(parked.Remedies(hidden, cfg.Outbox.Table))
 	return setup
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
@@ -36,7 +37,7 @@ func (l *logOnly) Pruner(_ context.Context, o PruneOptions) (*retention.Pruner, 
 			n, err := l.prunePublished(ctx, o, unrecorded, dryRun)
 			if len(unrecorded) > before {
 				orDiscard(o.Logger).Warn("expired rows are kept because Kafka has no record of them; an UPDATE may have brought them into outbox.where",
-					"rows", len(unrecorded), "fix", "list them with postrider verify, and publish them with postrider events replay EVENT_ID")
+					"rows", len(unrecorded), "fix", diagnosis.Say("list them with ").Run("postrider verify").Say(", and publish them with ").Run("postrider events replay EVENT_ID"))
 			}
 			return n, err
 		}

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
@@ -51,7 +52,7 @@ func (r *LogReader) excludeMarking(ctx context.Context) error {
 		return err
 	}
 	err = acquire(ctx, q, r.refusal("a relay with relay.after_send: mark or delete is running on it, so every event would be published twice",
-		"stop those relays first, then run: postrider mode apply"))
+		diagnosis.Say("stop those relays first, then run: ").Run("postrider mode apply")))
 	if err == nil {
 		r.polled, r.polledAs = q, mode
 	}
@@ -77,8 +78,8 @@ func (r *LogReader) checkEntry(ctx context.Context, skipsRows bool) error {
 		return nil
 	}
 	return r.refusal("has unsent events, which a start without a snapshot would skip",
-		"to carry them over, without republishing sent rows, run: postrider mode apply --set relay.snapshot=initial\n"+
-			"to skip them anyway: postrider source reset --no-snapshot")
+		diagnosis.Say("to carry them over, without republishing sent rows, run: ").Run("postrider mode apply --set relay.snapshot=initial").
+			Say("\nto skip them anyway: ").Run("postrider source reset --no-snapshot"))
 }
 
 func (r *LogReader) hasMarks(ctx context.Context) (bool, error) {
@@ -89,8 +90,8 @@ func (r *LogReader) hasMarks(ctx context.Context) (bool, error) {
 	return len(sent) > 0, err
 }
 
-func (r *LogReader) refusal(reason, fix string) error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + r.cfg.Outbox.Table, Reason: reason, Fix: fix}
+func (r *LogReader) refusal(reason string, fix diagnosis.Text) error {
+	return diagnosis.Conflict.New("table "+r.cfg.Outbox.Table, reason).Then(fix)
 }
 
 // Snapshot parks existing rows in the state that their events have, and leaves out those that wait there already.
@@ -170,7 +171,7 @@ func (r *LogReader) storedStates(ctx context.Context) (stored *sqlstore.Admin, r
 	}
 	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(r.cfg, Read))
 	if err != nil {
-		if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable && !table.AboutCompanion(setup) {
+		if setup := diagnosis.As(err); setup != nil && setup.Kind != diagnosis.Unreachable && !table.AboutCompanion(setup) {
 			err = nil // the snapshot reports what it needs
 		}
 		return nil, func() {}, err

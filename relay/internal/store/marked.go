@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
@@ -102,7 +103,7 @@ func CheckMode(ctx context.Context, o Outbox) error {
 
 // WrongMode is CheckMode as a warning, for commands that only read.
 func WrongMode(ctx context.Context, o Outbox) string {
-	if setup := event.AsSetup(CheckMode(ctx, o)); setup != nil && setup.Kind == event.SetupConflict {
+	if setup := diagnosis.As(CheckMode(ctx, o)); setup != nil && setup.Kind == diagnosis.Conflict {
 		return "the table is in log-only mode, so this configuration shows published events as unsent; set relay.source: tail and relay.after_send: leave"
 	}
 	return ""

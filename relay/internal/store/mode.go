@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
@@ -47,7 +48,7 @@ func ApplyMode(ctx context.Context, cfg *Target, o ModeOptions) (ModeChange, err
 		c.result.To = ModeLogOnly
 	}
 	if o.Delete && cfg.LogOnly() {
-		return c.result, &event.SetupError{Kind: event.SetupUsage, Thing: "--delete-published", Reason: "applies only when leaving log-only mode", Fix: "omit it"}
+		return c.result, diagnosis.Usage.New("--delete-published", "applies only when leaving log-only mode").Say("omit it")
 	}
 	err := c.run(ctx)
 	return c.result, err
@@ -234,7 +235,7 @@ func (c *modeChange) planEntry(ctx context.Context, table *parked.Table) (snapsh
 			return false, err
 		}
 		if p := lanes.PreviousTable; p != "" && p != lanes.Table && !position.SameTable(p, parkedTable) {
-			return false, s.conflict("belongs to "+p, "if that is this outbox, first run: postrider lanes reset\notherwise give this outbox a unique outbox.name")
+			return false, s.conflict("belongs to "+p, diagnosis.Say("if that is this outbox, first run: ").Run("postrider lanes reset").Say("\notherwise give this outbox a unique outbox.name"))
 		}
 		if err := checkCompanion(ctx, c.cfg, s.polled); err != nil { // The snapshot would park discarded events as new.
 			return false, err

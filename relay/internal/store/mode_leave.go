@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -76,13 +77,13 @@ func leaveLogOnly(ctx context.Context, cfg, next *Target, o DropOptions) (Source
 		}
 	}
 	if next != nil && s.polled == nil {
-		return res, s.conflict("cannot be polled", "find the cause with: postrider doctor")
+		return res, s.conflict("cannot be polled", diagnosis.Say("find the cause with: ").Run("postrider doctor"))
 	}
 	if res.Previous, err = s.status(ctx); err != nil {
 		return res, err
 	}
 	if o.Delete && res.Previous.State == PositionNone && next == nil {
-		return res, s.conflict("has no log position, so published rows cannot be told from the others", "omit --delete-published")
+		return res, s.conflict("has no log position, so published rows cannot be told from the others", diagnosis.Say("omit --delete-published"))
 	}
 	if !o.Force {
 		if d.rows, err = table.OpenUnmarked(ctx, drivers.Connect, options(cmp.Or(next, cfg), Read)); err != nil {
@@ -146,9 +147,9 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 	}
 	switch st := res.Previous; {
 	case st.State == PositionLost:
-		return d.conflict("the log position is lost, so published rows cannot be told from the others", st.Recovery()+d.orForce)
+		return d.conflict("the log position is lost, so published rows cannot be told from the others", st.Recovery().Say(d.orForce))
 	case st.parking:
-		return d.conflict("a relay was stopped while it parked events", "let it finish, with the log-only configuration: postrider run --until-drained"+asLogOnly+d.orForce)
+		return d.conflict("a relay was stopped while it parked events", diagnosis.Say("let it finish, with the log-only configuration: ").Run("postrider run --until-drained"+asLogOnly).Say(d.orForce))
 	}
 	var stuck []string
 	if d.moves, stuck, err = planMoves(ctx, d.queue.SQL(), d.rows, d.next != nil, movesUnsent); err != nil {
@@ -160,7 +161,7 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 			why = ", because they have no row in the outbox table"
 		}
 		return d.conflict(fmt.Sprintf("has parked events that would never be sent%s: %d, such as %q", why, len(stuck), stuck[0]),
-			"with the log-only configuration, retry or discard them (postrider events list"+asLogOnly+"), then: postrider run --until-drained"+asLogOnly+d.orForce)
+			diagnosis.Say("with the log-only configuration, retry or discard them (").Run("postrider events list"+asLogOnly).Say("), then: ").Run("postrider run --until-drained"+asLogOnly).Say(d.orForce))
 	}
 	if d.next != nil && !d.Delete {
 		if d.topics, err = sentRedirects(ctx, d.queue.SQL(), d.rows.SQL()); err != nil {
@@ -178,7 +179,7 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 	if stranded, err := d.strandedInLog(ctx, res.Previous); err != nil {
 		return err
 	} else if stranded > 0 {
-		return d.conflict(fmt.Sprintf("the log holds unpublished events that polling would not find: %d", stranded), hintDrain+d.orForce)
+		return d.conflict(fmt.Sprintf("the log holds unpublished events that polling would not find: %d", stranded), hintDrain.Say(d.orForce))
 	}
 	var published int64
 	if err := d.eachPublished(ctx, res.Previous, func(ids []string) error { published += int64(len(ids)); return nil }); err != nil {
@@ -191,8 +192,8 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 		res.Published, res.Rows = "mark", published
 	case published > 0:
 		return d.conflict(fmt.Sprintf("the table has no status column, so polling would republish its published rows: %d", published),
-			"to keep them, add a nullable time column and map it as outbox.columns.sent_at, then repeat the command\n"+
-				"to delete them permanently, with any rows that were skipped, add --delete-published"+d.orForce)
+			diagnosis.Say("to keep them, add a nullable time column and map it as outbox.columns.sent_at, then repeat the command\n"+
+				"to delete them permanently, with any rows that were skipped, add --delete-published"+d.orForce))
 	}
 	return nil
 }
@@ -237,7 +238,7 @@ func (d *departure) settlePublished(ctx context.Context, st SourceStatus, action
 				return err
 			}
 			if n < int64(len(batch)) {
-				return d.conflict("could not "+action+" some published rows", "check for a trigger, a policy or a cleanup job on the table, then repeat the command")
+				return d.conflict("could not "+action+" some published rows", diagnosis.Say("check for a trigger, a policy or a cleanup job on the table, then repeat the command"))
 			}
 		}
 		return nil

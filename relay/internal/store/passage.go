@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
@@ -25,9 +26,9 @@ const (
 	catchUpTimeout = time.Minute
 	passageTimeout = 8 * time.Second
 	passageReuse   = 30 * time.Second
-
-	hintDrain = "publish them first: postrider run --until-drained"
 )
+
+var hintDrain = diagnosis.Say("publish them first: ").Run("postrider run --until-drained")
 
 // passage is the latest answer to which rows the log position has passed. Nothing is deleted or marked by it.
 type passage struct {
@@ -103,7 +104,7 @@ func (s *logSource) notPassed(ctx context.Context, relayRuns bool, timeout time.
 	}
 	for began := time.Now(); at == nil || !reached(*at); { // a relay has the slot, so wait for it
 		if time.Since(began) > timeout {
-			return nil, s.conflict("rows are not pruned while the relay is more than a minute behind the log", "find the cause with: postrider status")
+			return nil, s.conflict("rows are not pruned while the relay is more than a minute behind the log", diagnosis.Say("find the cause with: ").Run("postrider status"))
 		}
 		if !task.Sleep(ctx, min(100*time.Millisecond+time.Since(began)/4, time.Second)) {
 			return nil, ctx.Err()

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
@@ -54,8 +54,8 @@ func openSource(ctx context.Context, cfg *Target, logger *slog.Logger) (s *logSo
 		return nil, err
 	}
 	if _, _, err := cfg.Cluster.Settings(); err != nil {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "kafka.bootstrap.servers", Reason: "is needed to read the log position",
-			Fix: "set it, or pass --bootstrap-servers"}
+		return nil, diagnosis.Usage.New("kafka.bootstrap.servers", "is needed to read the log position").
+			Say("set it, or pass --bootstrap-servers")
 	}
 	logger = orDiscard(logger)
 	s = &logSource{LogReader: LogReader{cfg: cfg}, logger: logger}
@@ -154,15 +154,15 @@ func (s *logSource) checkHistory(ctx context.Context, c *logrelay.Checkpoint, se
 }
 
 // Recovery lists the ways on from a lost position.
-func (st SourceStatus) Recovery() string {
+func (st SourceStatus) Recovery() diagnosis.Text {
 	if st.Resumable {
 		return logrelay.GapFix(st.gap)
 	}
 	return logrelay.LostFix
 }
 
-func (s *logSource) conflict(reason, fix string) error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "outbox " + s.cfg.Outbox.Name, Reason: reason, Fix: fix}
+func (s *logSource) conflict(reason string, fix diagnosis.Text) error {
+	return diagnosis.Conflict.New("outbox "+s.cfg.Outbox.Name, reason).Then(fix)
 }
 
 func storedCheckpoint(ctx context.Context, cfg *Target, outbox string, log *slog.Logger) (raw []byte, err error) {

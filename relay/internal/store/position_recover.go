@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
@@ -50,7 +51,7 @@ func (s *logSource) planRecovery(ctx context.Context, lost SourceStatus, locate 
 	}
 	if former := r.formerName(); former != "" && lost.checkpoint == nil {
 		raw, err := storedCheckpoint(ctx, s.cfg, former, s.logger)
-		if err != nil && event.AsSetup(err) == nil { // A refusal means that the name is someone else's now.
+		if err != nil && diagnosis.As(err) == nil { // A refusal means that the name is someone else's now.
 			return nil, err
 		}
 		if c, _ := logrelay.ParseCheckpoint(raw); c != nil && c.Gap == nil && c.Stamp <= r.bookmark.Stamp {
@@ -107,7 +108,7 @@ func (r *recovery) takeFormerProgress(ctx context.Context, inherited bool) error
 	}
 	if _, err = takeProgress(ctx, r.cfg, r.formerName(), formerTable, q, r.logger); err != nil && !transient(err) {
 		r.logger.Warn("cannot take over the progress of the former outbox.name; unless this table is a copy, parked events may be published again",
-			"former_outbox", r.formerName(), "error", err.Error())
+			"former_outbox", r.formerName(), "error", err)
 		return nil
 	}
 	return err
@@ -260,8 +261,8 @@ func (r *recovery) sortOut(ctx context.Context, events []*event.Event, copies *s
 		return err
 	})
 	// The log has few events that were published, so it can do without the search. A table has them all.
-	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable && r.from != nil {
-		r.logger.Warn("cannot check whether events are already in their topics; some may be published again", "error", err.Error())
+	if setup := diagnosis.As(err); setup != nil && setup.Kind != diagnosis.Unreachable && r.from != nil {
+		r.logger.Warn("cannot check whether events are already in their topics; some may be published again", "error", err)
 		locations, err = make([]Location, len(events)), nil
 	}
 	if err != nil {

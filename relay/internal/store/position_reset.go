@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
@@ -33,8 +33,8 @@ type ResetOptions struct {
 }
 
 // ErrSnapshotChoice means that a reset needs --snapshot or --no-snapshot.
-var ErrSnapshotChoice = &event.SetupError{Kind: event.SetupUsage, Thing: "source reset", Reason: "choose whether to take a snapshot",
-	Fix: "add --snapshot to publish the rows in the table; published events are duplicated\nadd --no-snapshot to skip them; unpublished events will be missing"}
+var ErrSnapshotChoice = diagnosis.Usage.New("source reset", "choose whether to take a snapshot").
+	Say("add --snapshot to publish the rows in the table; published events are duplicated\nadd --no-snapshot to skip them; unpublished events will be missing")
 
 // ResetSource moves the log position to the end of the log. Parked events are kept.
 func ResetSource(ctx context.Context, cfg *Target, o ResetOptions) (SourceReset, error) {
@@ -147,7 +147,7 @@ func (s *logSource) fence(ctx context.Context, q Queue, settle bool) error {
 	s.moved = !s.bound || state.Decision.Relation > lineage.Successor
 	if seq == 0 && state.Table != "" && state.Table != site.Name() { // a marking relay may have left published rows unmarked
 		return s.conflict("is not in log-only mode; it belongs to "+state.Table,
-			"if that is this outbox, run: postrider mode apply\notherwise give this outbox a unique outbox.name")
+			diagnosis.Say("if that is this outbox, run: ").Run("postrider mode apply").Say("\notherwise give this outbox a unique outbox.name"))
 	}
 	if settle {
 		_, err = markSent(ctx, q, state.Sent)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/cdc/parked"
 )
@@ -71,7 +72,7 @@ func (s *logSource) resume(ctx context.Context, o ResumeOptions) (res SourceResu
 	act := func() error { return nil }
 	switch st := res.Previous; {
 	case st.State == PositionNone && (!s.moved || !s.bound):
-		return res, false, s.conflict("has no log position to resume, because no relay has read its log yet", "start the relays: postrider run")
+		return res, false, s.conflict("has no log position to resume, because no relay has read its log yet", diagnosis.Say("start the relays: ").Run("postrider run"))
 	case st.Resumable:
 		res.Missing = "the events of that gap, unless their rows are inserted again"
 		next := st.resumeAt
@@ -106,7 +107,7 @@ func (s *logSource) resume(ctx context.Context, o ResumeOptions) (res SourceResu
 		}
 	}
 	if res.Previous.State != PositionLost && !bind {
-		return res, false, s.conflict("has not lost its log position", "start the relays: postrider run")
+		return res, false, s.conflict("has not lost its log position", diagnosis.Say("start the relays: ").Run("postrider run"))
 	}
 	if o.DryRun {
 		return res, bind, nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
@@ -37,7 +38,7 @@ func BeforeSnapshot(ctx context.Context, cfg *Target, f func(*sqlstore.Admin) er
 		return err
 	}
 	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(cfg, Read))
-	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable {
+	if setup := diagnosis.As(err); setup != nil && setup.Kind != diagnosis.Unreachable {
 		return nil // The snapshot reports what it needs.
 	} else if err != nil {
 		return err

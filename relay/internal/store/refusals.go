@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/binding"
@@ -16,21 +17,21 @@ import (
 )
 
 // Refusals returns what the outbox table's catalog shows to be wrong with the configuration. outbox may be nil.
-func Refusals(ctx context.Context, cfg *Target, outbox Outbox) (found []preflight.Refusal, err error) {
+func Refusals(ctx context.Context, cfg *Target, outbox Outbox) (found diagnosis.List, err error) {
 	if m, ok := outbox.(*marked); ok {
 		found, err = m.Refusals(ctx)
 	} else if !cfg.LogOnly() || !cfg.Table().Own {
 		found, err = table.Refusals(ctx, drivers.Connect, options(cfg, Read))
 	}
-	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable {
+	if setup := diagnosis.As(err); setup != nil && setup.Kind != diagnosis.Unreachable {
 		return nil, nil // Opening the table or its log reports that.
 	}
-	return slices.DeleteFunc(found, func(r preflight.Refusal) bool {
+	return slices.DeleteFunc(found, func(r *diagnosis.Diagnosis) bool {
 		switch r.ID {
 		case preflight.NumericIDs: // Debezium's consumers know events by their bare ids.
 			return cfg.ChoosesIDPrefix() || cfg.Record.Profile == record.ProfileDebezium
 		case preflight.UnrecordedOrder:
-			return !r.Always && mapping.Presets[cfg.Outbox.Preset].HasOrder
+			return r.Severity == diagnosis.RefusesFirstStart && mapping.Presets[cfg.Outbox.Preset].HasOrder
 		}
 		return false
 	}), err

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -49,7 +50,7 @@ func (p SchemaPlan) Standard() bool { return !p.ParkedOnly && !p.companionOnly }
 // ignoreSetup drops the error of a table that is missing, unreadable or unlike its mapping, since the standard tables
 // do not depend on it.
 func ignoreSetup(err error) error {
-	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable {
+	if setup := diagnosis.As(err); setup != nil && setup.Kind != diagnosis.Unreachable {
 		return nil
 	}
 	return err
@@ -88,7 +89,7 @@ func (p SchemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, onl
 	}
 	if p.companion != nil {
 		created, err := table.CreateCompanion(ctx, drivers.Connect, *p.companion)
-		if setup := event.AsSetup(err); setup != nil && table.AboutCompanion(setup) {
+		if setup := diagnosis.As(err); setup != nil && table.AboutCompanion(setup) {
 			return applied, err
 		}
 		return append(applied, created...), ignoreSetup(err)

@@ -9,7 +9,6 @@ import (
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -71,15 +70,15 @@ type Queue interface {
 	event.Admin
 	retention.Table
 	Diagnoses() diagnosis.List
-	Refusals(ctx context.Context) ([]preflight.Refusal, error)
+	Refusals(ctx context.Context) (diagnosis.List, error)
 	RejectLargeObjects(ctx context.Context, events ...*event.Event) error
 	Identity(ctx context.Context) (string, error)
 	Server() position.Server
 	DiagnoseTimeZone(ctx context.Context, previous string) (found *diagnosis.Diagnosis, marker string, err error)
 }
 
-// Open connects to the configured outbox once. A server that does not answer is a *event.SetupError of kind
-// SetupUnreachable.
+// Open connects to the configured outbox once. A server that does not answer is a Diagnosis of kind
+// Unreachable.
 func Open(ctx context.Context, cfg *Target, role Role) (Outbox, error) {
 	if cfg.LogOnly() {
 		return openLogOnly(ctx, cfg, role)

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Arrivals is the tenants of one entry that were discovered together. A tenant's outbox.name is new whenever its own
@@ -127,8 +127,8 @@ func (a *Arrivals) relate(ctx context.Context, newcomers []*newcomer, log *slog.
 
 // transient reports whether an error may end by itself. Any other is a fault of another tenant, which its relay reports.
 func transient(err error) bool {
-	setup := event.AsSetup(err)
-	return err != nil && (setup == nil || setup.Kind == event.SetupUnreachable)
+	setup := diagnosis.As(err)
+	return err != nil && (setup == nil || setup.Kind == diagnosis.Unreachable)
 }
 
 // tenantsAmong returns the tenant names that the entry turns into these outbox names.

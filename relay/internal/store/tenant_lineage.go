@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
@@ -112,7 +113,7 @@ func (n *newcomer) refuseIfPublished(ctx context.Context, others []*Target, loca
 			return err
 		})
 		if err != nil {
-			log.Debug("cannot check whether another tenant has published a new tenant's events", "tenant_outbox", n.cfg.Outbox.Name, "error", err.Error())
+			log.Debug("cannot check whether another tenant has published a new tenant's events", "tenant_outbox", n.cfg.Outbox.Name, "error", err)
 		}
 		if slices.ContainsFunc(found, func(l Location) bool { return l.Receipt != nil }) {
 			return n.bindAsCopy(ctx, "another tenant's table", log)
@@ -195,8 +196,8 @@ func (n *newcomer) succeed(ctx context.Context, former *Target, lanes []progress
 		return nil
 	}
 	marked, err := takeProgress(ctx, &renamed, former.Outbox.Name, lanes[0].Table, q, log)
-	if setup := event.AsSetup(err); setup != nil && setup.Kind == event.SetupPermission {
-		log.Warn("the tenant seems to be renamed, but its former progress cannot be read; events may be published again", "tenant_outbox", n.cfg.Outbox.Name, "error", err.Error())
+	if setup := diagnosis.As(err); setup != nil && setup.Kind == diagnosis.Permission {
+		log.Warn("the tenant seems to be renamed, but its former progress cannot be read; events may be published again", "tenant_outbox", n.cfg.Outbox.Name, "error", err)
 		return nil
 	}
 	if n.renamed = err == nil; marked > 0 {

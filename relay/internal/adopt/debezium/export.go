@@ -9,9 +9,9 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -32,8 +32,8 @@ type exporter struct {
 // Export returns a connector for the configured table, without secrets, and notes on how it differs from the relay.
 func Export(c *config.Config) (Connector, []string, error) {
 	if len(c.Protect.Rules) > 0 {
-		return Connector{}, nil, &event.SetupError{Kind: event.SetupUsage, Thing: "protect.rules",
-			Reason: "Debezium would publish these fields in clear", Fix: "apply the rules in the writer and remove them here, or keep using the relay"}
+		return Connector{}, nil, diagnosis.Usage.New("protect.rules",
+			"Debezium would publish these fields in clear").Say("apply the rules in the writer and remove them here, or keep using the relay")
 	}
 	x := &exporter{Config: c, settings: map[string]string{
 		"tasks.max":                "1",
@@ -87,8 +87,8 @@ func (x *exporter) checkMapping() error {
 	if keys == nil {
 		return nil
 	}
-	return &event.SetupError{Kind: event.SetupUsage, Thing: strings.Join(keys, ", "),
-		Reason: "Debezium's event router reads only whole columns, of every row", Fix: "map plain columns and remove any row filter"}
+	return diagnosis.Usage.New(strings.Join(keys, ", "),
+		"Debezium's event router reads only whole columns, of every row").Say("map plain columns and remove any row filter")
 }
 
 func (x *exporter) source() error {

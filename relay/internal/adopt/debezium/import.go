@@ -144,8 +144,8 @@ func checkLoads(file string) error {
 	_, err := config.Load(config.Options{File: "-", Stdin: strings.NewReader(file), Environ: environ})
 	problems, _ := errors.AsType[config.Problems](err)
 	for _, p := range problems {
-		if !strings.HasSuffix(p.Key, ".url") || len(environ) == 0 {
-			return fmt.Errorf("cannot be translated: %s: %s", p.Key, p.Reason)
+		if !strings.HasSuffix(p.Thing, ".url") || len(environ) == 0 {
+			return fmt.Errorf("cannot be translated: %s: %s", p.Thing, p.Reason)
 		}
 	}
 	if problems == nil {

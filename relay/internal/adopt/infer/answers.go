@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Answers are the user's decisions that no configuration key can express.
@@ -36,16 +36,18 @@ func (in *inference) whereFlag(c *column, values any) string {
 }
 
 // ask records a decision that the evidence cannot make.
-func (in *inference) ask(reason string, remedies ...string) {
-	remedies = filter(remedies, func(r string) bool { return r != "" })
-	for i := range remedies {
-		remedies[i] = oneLine(remedies[i])
+func (in *inference) ask(reason string, remedies ...diagnosis.Text) {
+	remedies = filter(remedies, func(r diagnosis.Text) bool { return r != nil })
+	for i, r := range remedies {
+		remedies[i] = r.Map(diagnosis.Prose, oneLine).Map(diagnosis.Statement, oneLine)
 	}
-	in.questions = append(in.questions, &event.SetupError{Kind: event.SetupUsage, Thing: "table " + in.Table, Reason: oneLine(reason), Fix: strings.Join(remedies, "\n")})
+	in.questions = append(in.questions, diagnosis.Usage.New("table "+in.Table, oneLine(reason)).Then(diagnosis.Join(remedies, "\n")))
 }
 
+func prose(remedies []string) []diagnosis.Text { return mapEach(remedies, diagnosis.Say) }
+
 // askFirst is ask for a decision on which rows are pending. Advice about those rows has to wait for the answer.
-func (in *inference) askFirst(reason string, remedies ...string) {
+func (in *inference) askFirst(reason string, remedies ...diagnosis.Text) {
 	in.undecided = true
 	in.ask(reason, remedies...)
 }
@@ -56,7 +58,7 @@ func (in *inference) ignore(columns []string) {
 		if c := in.column(name); c != nil {
 			in.used[c], in.ignored[c] = true, true
 		} else {
-			in.askFirst("has no column "+name+" (it has "+listOf(in.columns)+")", "correct --ignore-column")
+			in.askFirst("has no column "+name+" (it has "+listOf(in.columns)+")", diagnosis.Say("correct --ignore-column"))
 		}
 	}
 }

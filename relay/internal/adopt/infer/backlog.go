@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -56,11 +57,11 @@ func (in *inference) checkBacklog(ctx context.Context, cfg *config.Loaded, m *ma
 	if reasons = append(reasons, failure...); reasons == nil {
 		return
 	}
-	remedies := append([]string{"if they are all waiting to be published, add " + confirmFlag + "; any that were published before are published again"}, leaveFailed...)
-	remedies = append(remedies, in.skipStates(ctx, b, old), in.markHistory(ctx, b, old))
+	remedies := append([]diagnosis.Text{diagnosis.Say("if they are all waiting to be published, add " + confirmFlag + "; any that were published before are published again")}, prose(leaveFailed)...)
+	remedies = append(remedies, diagnosis.Say(in.skipStates(ctx, b, old)), in.markHistory(ctx, b, old))
 	if !b.anySent && in.dialect != outbox.SQLite && !in.has("relay.after_send") {
-		remedies = append(remedies, "to publish only rows written from now on, from the change log, add "+
-			"--set outbox.columns.status=- --set outbox.columns.sent_at=- --set relay.after_send=leave --set relay.snapshot=never")
+		remedies = append(remedies, diagnosis.Say("to publish only rows written from now on, from the change log, add "+
+			"--set outbox.columns.status=- --set outbox.columns.sent_at=- --set relay.after_send=leave --set relay.snapshot=never"))
 	}
 	in.ask("rows that look pending may have been published or given up: "+strings.Join(reasons, "; "), remedies...)
 }
@@ -212,10 +213,10 @@ func (in *inference) mark(b backlog) string {
 
 // markHistory returns the remedy that marks old rows as sent. It names the last of them only if a gap follows it.
 // The placeholder is a syntax error, so the statement cannot run as it stands.
-func (in *inference) markHistory(ctx context.Context, b backlog, old string) string {
+func (in *inference) markHistory(ctx context.Context, b backlog, old string) diagnosis.Text {
 	mark := in.mark(b)
 	if mark == "" || cmp.Or(b.clock, b.order) == nil {
-		return ""
+		return nil
 	}
 	bound := in.operand(cmp.Or(b.order, b.clock)) + " <= <its value in the last row to skip>"
 	if b.clock != nil && old != b.pending {
@@ -223,7 +224,7 @@ func (in *inference) markHistory(ctx context.Context, b backlog, old string) str
 			bound = in.operand(b.clock) + " < " + in.timeLiteral(b.clock, last.Add(time.Second))
 		}
 	}
-	return fmt.Sprintf("to never publish the old rows, mark them as sent and repeat this command: UPDATE %s SET %s WHERE %s", in.quoted(), mark, and(b.due, bound))
+	return diagnosis.Say("to never publish the old rows, mark them as sent and repeat this command: ").SQL(fmt.Sprintf("UPDATE %s SET %s WHERE %s", in.quoted(), mark, and(b.due, bound)))
 }
 
 // checkDead asks if rows that were given up long ago would block events that are pending now.
@@ -247,8 +248,8 @@ func (in *inference) checkDead(ctx context.Context, b backlog) {
 	}
 	value := b.m.Table.States.Dead
 	in.ask(fmt.Sprintf("old rows with %s = %s would block the pending events of %d of the keys", b.status.name, value, len(blocked)),
-		"to publish the pending events and leave all "+value+" rows alone, add "+setFlag(stateKeys+"dead", "-"),
-		"to hold those keys until you retry or discard their "+value+" rows, add "+setFlag(stateKeys+"dead", value))
+		diagnosis.Say("to publish the pending events and leave all "+value+" rows alone, add "+setFlag(stateKeys+"dead", "-")),
+		diagnosis.Say("to hold those keys until you retry or discard their "+value+" rows, add "+setFlag(stateKeys+"dead", value)))
 }
 
 // eachKey visits the record keys of the rows that a WHERE clause selects.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -109,7 +110,7 @@ func (in *inference) checkStatus(ctx context.Context, all states, m markers, ord
 	} else {
 		remedies = append(remedies, in.otherwise(c, "if it is business data, add "+setFlag(columnKeys+"status", "-"))...)
 	}
-	in.askFirst(fmt.Sprintf("%s (%s) may be business data, not the state of publishing: %s", c.name, all.present(), reason), remedies...)
+	in.askFirst(fmt.Sprintf("%s (%s) may be business data, not the state of publishing: %s", c.name, all.present(), reason), prose(remedies)...)
 }
 
 // businessStatus returns a reason to think that a status is the entity's, or "".
@@ -208,7 +209,7 @@ func (in *inference) checkSentTime(ctx context.Context, all states, m markers) b
 		remedies = append(remedies, "if it is the time at which to publish, add "+columnFlag("next_retry_at", c))
 	}
 	in.askFirst(fmt.Sprintf("%s (set in %s) may not be the time of publishing: %s", c.name, rowCount(times.rows), reason),
-		append(remedies, in.otherwise(c, "if it is something else, add "+ignoreFlag(c))...)...)
+		prose(append(remedies, in.otherwise(c, "if it is something else, add "+ignoreFlag(c))...))...)
 	return true
 }
 
@@ -232,8 +233,8 @@ func (in *inference) checkSchedule(ctx context.Context, selected string) {
 		certain := mapped && in.machinery() && !strings.HasPrefix(c.forms[0], "due")
 		if ahead := in.period(ctx, c, selected); ahead.last.After(in.future(c)) && !certain {
 			in.ask(fmt.Sprintf("%s holds times as late as %s, which may or may not be when to publish", c.name, ahead.last.Format(time.DateOnly)),
-				"to hold each event until that time, add "+columnFlag("next_retry_at", c)+"; the relay overwrites it after a failure",
-				"to publish events at once, add "+ignoreFlag(c))
+				diagnosis.Say("to hold each event until that time, add "+columnFlag("next_retry_at", c)+"; the relay overwrites it after a failure"),
+				diagnosis.Say("to publish events at once, add "+ignoreFlag(c)))
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
@@ -157,7 +157,7 @@ func (t *table) locate(ctx context.Context, name string) (spelled string) {
 			fix = "did you mean " + near + "?"
 		}
 		if t.err == nil {
-			t.err = &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + name, Reason: "does not exist", Fix: fix}
+			t.err = diagnosis.NotFound.New("table "+name, "does not exist").Say(fix)
 		}
 		return ""
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 )
@@ -60,6 +61,6 @@ func (in *inference) reserve(key string) {
 	if c := in.column(name); c != nil {
 		in.used[c] = true
 	} else if plainName.MatchString(name) {
-		in.ask("has no column "+name+" (it has "+strings.Join(names(in.columns), ", ")+")", "correct "+key)
+		in.ask("has no column "+name+" (it has "+strings.Join(names(in.columns), ", ")+")", diagnosis.Say("correct "+key))
 	}
 }

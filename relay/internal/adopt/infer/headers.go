@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
@@ -30,7 +31,7 @@ func (in *inference) headers() {
 		in.used[c] = true
 		if in.value("relay.after_send") == "delete" && in.inUse(c) {
 			in.ask(c.name+" cannot be published as headers, and would be deleted with its row",
-				"to publish the events without it, add "+ignoreFlag(c), "or map a JSON object with --set outbox.columns.headers=SOURCE")
+				diagnosis.Say("to publish the events without it, add "+ignoreFlag(c)), diagnosis.Say("or map a JSON object with --set outbox.columns.headers=SOURCE"))
 		} else {
 			in.warn("%s is not published: outbox.columns.headers needs a JSON object", c.name)
 		}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -56,7 +57,7 @@ type inference struct {
 }
 
 // FromTable inspects the named table. Keys that the user set in given are kept, not inferred. If the table is
-// ambiguous, the error joins one *event.SetupError for each decision that the user must make.
+// ambiguous, the error joins one Diagnosis for each decision that the user must make.
 func FromTable(ctx context.Context, db *sql.DB, dialect outbox.Dialect, name string, given *config.Loaded, answers Answers) (*Result, error) {
 	t, spelled := inspect(ctx, db, dialect, name)
 	in := &inference{table: t, Result: Result{Table: spelled, Warnings: []string{}},
@@ -67,7 +68,7 @@ func FromTable(ctx context.Context, db *sql.DB, dialect outbox.Dialect, name str
 		err = in.run(ctx, given)
 	}
 	switch {
-	case event.AsSetup(t.err) != nil:
+	case diagnosis.As(t.err) != nil:
 		return nil, t.err
 	case t.err != nil:
 		return nil, fmt.Errorf("inspect table %s: %w", name, t.err)
@@ -245,7 +246,7 @@ func (in *inference) find(field string, r role, test func(*column) bool) (*colum
 	case field == "message_key" && len(found[0].values) > 0: // checkKey compares the values.
 	case len(found) > 1 && slices.Contains(essential, field):
 		in.undecided = in.undecided || field == "status" || field == "sent_at"
-		in.ask(fmt.Sprintf("%s could be %s", field, strings.Join(names(found), " or ")), "add --set "+columnKeys+field+"=COLUMN")
+		in.ask(fmt.Sprintf("%s could be %s", field, strings.Join(names(found), " or ")), diagnosis.Say("add --set "+columnKeys+field+"=COLUMN"))
 	case len(found) > 1:
 		evidence += "; " + strings.Join(names(found[1:]), ", ") + " would also fit"
 	}

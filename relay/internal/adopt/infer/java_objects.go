@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
 )
@@ -18,8 +19,8 @@ func (in *inference) checkJavaObjects(events []event.Event) {
 	}
 	if slices.ContainsFunc(events, serialized) && !in.given["record.content_type"] {
 		in.ask("some sampled payloads are serialized Java objects, which the relay would publish without decoding them",
-			"make the service store the record's value itself, such as JSON, and let the old publisher send the existing rows",
-			"if the rows with such payloads are all sent, name the type of the new ones, as in "+setFlag("record.content_type", record.DefaultContentType),
-			"or, if consumers do read Java's serialization, add "+setFlag("record.content_type", "application/x-java-serialized-object"))
+			diagnosis.Say("make the service store the record's value itself, such as JSON, and let the old publisher send the existing rows"),
+			diagnosis.Say("if the rows with such payloads are all sent, name the type of the new ones, as in "+setFlag("record.content_type", record.DefaultContentType)),
+			diagnosis.Say("or, if consumers do read Java's serialization, add "+setFlag("record.content_type", "application/x-java-serialized-object")))
 	}
 }

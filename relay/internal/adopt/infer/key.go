@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 var idSuffix = regexp.MustCompile(identifier + `$`)
@@ -77,7 +79,7 @@ func (in *inference) chooseKey(candidates []*column) {
 	})
 	narrow("the only business identifier with a column of its own", func(c *column) bool { return c.sqlType != memberType })
 	if len(candidates) > 1 {
-		in.ask("the record key could be "+strings.Join(names(candidates), " or "), "add --set '"+key+"="+candidates[0].name+"' or another of them, or - for no key")
+		in.ask("the record key could be "+strings.Join(names(candidates), " or "), diagnosis.Say("add --set '"+key+"="+candidates[0].name+"' or another of them, or - for no key"))
 		return
 	}
 	in.set(key, candidates[0].name, evidence)

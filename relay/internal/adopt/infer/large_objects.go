@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -31,9 +32,9 @@ func (in *inference) checkLargeObjects(ctx context.Context, m *mapping.Mapping) 
 		case n == 0:
 		case all && !identifier:
 			in.ask("the sampled values of "+c.name+" "+cause,
-				"remove @Lob from the field, so that the service writes the value itself",
-				"then convert the existing rows, as the owner of the large objects: "+in.inlineObjects(c),
-				"or, if the numbers are the real values, add "+in.keepFlags(c))
+				diagnosis.Say("remove @Lob from the field, so that the service writes the value itself"),
+				diagnosis.Say("then convert the existing rows, as the owner of the large objects: ").SQL(in.inlineObjects(c)),
+				diagnosis.Say("or, if the numbers are the real values, add "+in.keepFlags(c)))
 		case all || !identifier:
 			in.warn("%d of %d sampled values of %s %s; unless that is a coincidence, see docs/reference/mapping.md#large-objects-postgresql",
 				n, len(c.values), c.name, cause)

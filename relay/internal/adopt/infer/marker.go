@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -103,7 +104,7 @@ func (in *inference) checkRivals(ctx context.Context, m markers) {
 			continue
 		}
 		if in.disagree(ctx, first, second, chosen == m.sentAt || sentFlagRole.fits(chosen) && sentFlagRole.fits(c)) {
-			in.askFirst(fmt.Sprintf("%s and %s disagree on which rows were sent", chosen.name, c.name), "add --set "+columnKeys+field+"=COLUMN")
+			in.askFirst(fmt.Sprintf("%s and %s disagree on which rows were sent", chosen.name, c.name), diagnosis.Say("add --set "+columnKeys+field+"=COLUMN"))
 		} else if statusRole.fits(chosen) && !in.has("outbox.on_sent") && !in.has("relay.after_send") && in.isFlag(c) {
 			in.set("outbox.on_sent", map[string]any{c.name: in.flagValues(c)[1]}, "a sent flag that agrees with "+chosen.name)
 		} else {

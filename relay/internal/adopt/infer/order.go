@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -60,7 +61,7 @@ func (in *inference) identity() []*column {
 	case len(serial) > 0:
 		in.set(columnKeys+"id", serial[0].name, "numbered by the database; the table has no unique key")
 	default:
-		in.ask("has no primary key and no unique key on NOT NULL columns", "add --set outbox.columns.id=COLUMN, naming columns that identify a row")
+		in.ask("has no primary key and no unique key on NOT NULL columns", diagnosis.Say("add --set outbox.columns.id=COLUMN, naming columns that identify a row"))
 	}
 	return in.listed(columnKeys + "id")
 }
@@ -131,17 +132,17 @@ func (in *inference) orderBy(ctx context.Context, id, order []*column, evidence 
 	case in.has("outbox.order_by"), len(id) == 0, order == nil && in.logOnly():
 	case order == nil:
 		in.ask("no column gives the order in which rows were written",
-			"add --set outbox.order_by=COLUMN, or --set outbox.order_by=none to publish in any order",
-			"or, "+in.orderRemedy(ctx),
-			in.logRemedy())
+			diagnosis.Say("add --set outbox.order_by=COLUMN, or --set outbox.order_by=none to publish in any order"),
+			diagnosis.Say("or, "+in.orderRemedy(ctx)),
+			diagnosis.Say(in.logRemedy()))
 	case len(id) == 1 && isInteger(id[0]) && slices.Equal(in.listed(columnKeys+"id"), order) && (id[0].serial || in.value("relay.claim") == "rows"): // the default
 	case in.logOnly() || in.recordsOrder(ctx, id, order):
 		in.set("outbox.order_by", listOf(order), evidence)
 	default:
 		in.ask("no column records the order in which rows were written; the nearest is "+listOf(order)+" ("+evidence+")",
-			in.orderRemedy(ctx), in.logRemedy(),
-			"or, to accept that events of one key are reordered if they are equal in it or come from different hosts, add "+setFlag("outbox.order_by", listOf(order)),
-			"or, if order does not matter, add --set outbox.order_by=none")
+			diagnosis.Say(in.orderRemedy(ctx)), diagnosis.Say(in.logRemedy()),
+			diagnosis.Say("or, to accept that events of one key are reordered if they are equal in it or come from different hosts, add "+setFlag("outbox.order_by", listOf(order))),
+			diagnosis.Say("or, if order does not matter, add --set outbox.order_by=none"))
 		in.set("outbox.order_by", listOf(order), evidence) // so that the later checks ask nothing more about it
 	}
 }
@@ -194,7 +195,7 @@ func (in *inference) checkIDOrder(ctx context.Context, cfg *config.Loaded, m *ma
 		sample = append(sample, mapping.IDSample{ID: number(row[0]), Key: row[1], Created: parseExactTime(row[2])})
 	}
 	if problem := mapping.IDBlocks(sample, time.Second); problem != "" {
-		in.ask(problem, "to publish in the order of the creation time, add "+setFlag("outbox.order_by", created.name),
-			"if the ids do give the order, add "+setFlag("outbox.order_by", id.name))
+		in.ask(problem, diagnosis.Say("to publish in the order of the creation time, add "+setFlag("outbox.order_by", created.name)),
+			diagnosis.Say("if the ids do give the order, add "+setFlag("outbox.order_by", id.name)))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -96,7 +97,7 @@ func (in *inference) payload() {
 		c, evidence = found[0], "the only JSON or binary column"
 	}
 	if c == nil {
-		in.ask("cannot tell which column holds the message (it has "+listOf(in.columns)+")", "add --set outbox.columns.payload=COLUMN")
+		in.ask("cannot tell which column holds the message (it has "+listOf(in.columns)+")", diagnosis.Say("add --set outbox.columns.payload=COLUMN"))
 		return
 	}
 	in.unwrap(c)
@@ -200,6 +201,6 @@ func (in *inference) defaultTopic(cfg *config.Loaded, m *mapping.Mapping) {
 		in.set("topic", cfg.Topic, "the default for rows that name no topic")
 		in.warn("events that name no topic go to %s; set topic if consumers read another", cfg.Topic)
 	default:
-		in.ask("its rows do not name a Kafka topic", "add --set topic=NAME", "or, if a column holds the topic, add --set outbox.columns.topic=COLUMN")
+		in.ask("its rows do not name a Kafka topic", diagnosis.Say("add --set topic=NAME"), diagnosis.Say("or, if a column holds the topic, add --set outbox.columns.topic=COLUMN"))
 	}
 }

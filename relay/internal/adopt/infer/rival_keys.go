@@ -43,7 +43,7 @@ func (in *inference) checkKey(m *mapping.Mapping, events []event.Event) {
 	}
 	if differing != nil {
 		in.ask(fmt.Sprintf("the record key could be %s or %s, which differ in the sampled rows; "+
-			"the key also decides a record's partition and order", name, listOf(differing)), in.keyChoices(m, chosen, differing)...)
+			"the key also decides a record's partition and order", name, listOf(differing)), prose(in.keyChoices(m, chosen, differing))...)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -41,7 +42,7 @@ func (in *inference) checkOtherMarkers(ctx context.Context, cfg *config.Loaded, 
 			in.warn("%s will be published, for the second time if %s records publishing", rowCount(n), c.name)
 		default:
 			in.askFirst(fmt.Sprintf("rows that look pending may have been published: %s suggests it for %s", c.name, rowCount(n)),
-				in.skipSent(b, c, r.unsent, rows), "if it does not, or to publish them again, add "+ignoreFlag(c))
+				in.skipSent(b, c, r.unsent, rows), diagnosis.Say("if it does not, or to publish them again, add "+ignoreFlag(c)))
 		}
 	}
 }
@@ -51,16 +52,15 @@ func (b backlog) filters(c *column) bool {
 }
 
 // skipSent prefers a filter to an UPDATE, because the application may go on setting the column.
-func (in *inference) skipSent(b backlog, c *column, unsent any, rows string) string {
+func (in *inference) skipSent(b backlog, c *column, unsent any, rows string) diagnosis.Text {
 	condition := "if " + c.name + " records publishing, "
 	if unsent != nil {
-		return condition + "skip those rows: add " + in.whereFlag(c, unsent)
+		return diagnosis.Say(condition + "skip those rows: add " + in.whereFlag(c, unsent))
 	}
 	if mark := in.mark(b); mark != "" {
-		return fmt.Sprintf("%smark those rows as sent and repeat this command: UPDATE %s SET %s WHERE %s",
-			condition, in.quoted(), mark, rows)
+		return diagnosis.Say(condition + "mark those rows as sent and repeat this command: ").SQL(fmt.Sprintf("UPDATE %s SET %s WHERE %s", in.quoted(), mark, rows))
 	}
-	return condition + "remove those rows and repeat this command"
+	return diagnosis.Say(condition + "remove those rows and repeat this command")
 }
 
 // rivalMarker reads c as a second marker. A column that the relay writes gets no filter, which would hide each

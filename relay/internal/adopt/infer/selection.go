@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -59,7 +60,7 @@ func (in *inference) askListener(ctx context.Context) bool {
 	c := in.column(mapping.ListenerColumn)
 	seen := in.list(ctx, fmt.Sprintf("SELECT DISTINCT %s FROM %s ORDER BY 1 LIMIT %d", in.statusText(c), in.quoted(), maxTargets))
 	in.askFirst(mapping.ListenersCause+" ("+c.name+": "+cmp.Or(strings.Join(seen, ", "), "no rows")+")",
-		"add "+in.whereFlag(c, []any{"VALUE"})+", naming the listener that sends events to Kafka")
+		diagnosis.Say("add "+in.whereFlag(c, []any{"VALUE"})+", naming the listener that sends events to Kafka"))
 	return true
 }
 
@@ -111,7 +112,7 @@ func (in *inference) exclusion(ctx context.Context, c *column) any {
 	}
 	if n := in.countRows(ctx, in.raised(c)); n > 0 || marked {
 		in.askFirst(fmt.Sprintf("%s (set in %s) may withdraw an event, or be part of what the event reports", c.name, rowCount(n)),
-			"to never publish such rows, add "+in.whereFlag(c, kept), "to publish them, add "+ignoreFlag(c))
+			diagnosis.Say("to never publish such rows, add "+in.whereFlag(c, kept)), diagnosis.Say("to publish them, add "+ignoreFlag(c)))
 	}
 	return nil
 }
@@ -167,5 +168,5 @@ func (in *inference) askTargets(c *column, values, kafka []string, topic bool) {
 	if slices.Contains(values, mapping.Null) {
 		some += " (null for NULL)"
 	}
-	in.askFirst(fmt.Sprintf("may hold rows for other systems or consumers (%s: %s)", c.name, strings.Join(shown, ", ")), some, all)
+	in.askFirst(fmt.Sprintf("may hold rows for other systems or consumers (%s: %s)", c.name, strings.Join(shown, ", ")), diagnosis.Say(some), diagnosis.Say(all))
 }

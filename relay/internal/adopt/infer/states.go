@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
@@ -68,7 +69,7 @@ var stateMeanings = []struct {
 func (in *inference) states(ctx context.Context, m markers, order []*column) {
 	all := in.census(ctx, m, nil)
 	if len(all) >= maxStates {
-		in.askFirst(m.status.name+" has too many values to be a delivery status", "add --set outbox.columns.status=COLUMN, or - for none")
+		in.askFirst(m.status.name+" has too many values to be a delivery status", diagnosis.Say("add --set outbox.columns.status=COLUMN, or - for none"))
 		return
 	}
 	for _, key := range stateMeanings {
@@ -122,8 +123,8 @@ func (in *inference) fromDefinition(all *states, c *column) {
 		case unworded && ready != nil && c.kind == text: // The application may insert rows first, and release them later.
 			if !in.has(stateKeys + "new") {
 				in.askFirst(fmt.Sprintf("%s = %s looks pending, but rows are inserted as %s", c.name, ready[0].value, s.value),
-					fmt.Sprintf("if the application changes %s to %s when a row may be published, add %s", s.value, ready[0].value, setFlag(stateKeys+"new", ready[0].value)),
-					"to publish both, add "+setFlag(stateKeys+"new", s.value+","+ready[0].value))
+					diagnosis.Say(fmt.Sprintf("if the application changes %s to %s when a row may be published, add %s", s.value, ready[0].value, setFlag(stateKeys+"new", ready[0].value))),
+					diagnosis.Say("to publish both, add "+setFlag(stateKeys+"new", s.value+","+ready[0].value)))
 			}
 		case unworded || s.meaning == claimed:
 			s.meaning, s.evidence = waiting, "the column's default"
@@ -175,7 +176,7 @@ func (in *inference) fromSentTimes(all states, m markers) {
 	for _, s := range all.with(waiting) {
 		if s.timed > 0 && !s.given {
 			in.askFirst(fmt.Sprintf("%s = %s looks pending, but %s is set in %d of these rows", m.status.name, s.value, m.sentAt.name, s.timed),
-				"to publish them, perhaps for the second time, add "+setFlag(stateKeys+"new", strings.Join(all.with(waiting).values(), ",")), "if "+m.sentAt.name+" decides, add --set outbox.columns.status=-")
+				diagnosis.Say("to publish them, perhaps for the second time, add "+setFlag(stateKeys+"new", strings.Join(all.with(waiting).values(), ","))), diagnosis.Say("if "+m.sentAt.name+" decides, add --set outbox.columns.status=-"))
 		}
 	}
 }
@@ -252,7 +253,7 @@ func (in *inference) setStates(all states, c *column) {
 	}
 	if remedies != nil {
 		remedies = append(remedies, "if "+c.name+" is not about delivery, add --set outbox.columns.status=COLUMN, or - for none")
-		in.askFirst(fmt.Sprintf("cannot tell what the values of %s mean (%s)", c.name, all.present()), remedies...)
+		in.askFirst(fmt.Sprintf("cannot tell what the values of %s mean (%s)", c.name, all.present()), prose(remedies)...)
 		return
 	}
 	// Only states.new takes a list, so it receives the further values that need publishing.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 )
@@ -41,18 +42,18 @@ func (in *inference) unmarked(ctx context.Context, order []*column) {
 			suspects = likely
 		}
 		in.askFirst("no column is known to mark rows as sent, but "+strings.Join(names(suspects), " or ")+" might",
-			append([]string{"if one does, add --set outbox.columns.status=COLUMN or --set outbox.columns.sent_at=COLUMN"}, in.unmarkedChoices()...)...)
+			append([]diagnosis.Text{diagnosis.Say("if one does, add --set outbox.columns.status=COLUMN or --set outbox.columns.sent_at=COLUMN")}, prose(in.unmarkedChoices())...)...)
 		return
 	}
 	switch history, tailable := in.history(ctx), in.dialect != outbox.SQLite; {
 	case history != "":
-		in.ask("has no sent marker and may hold rows that were already published: "+history, in.unmarkedChoices()...)
+		in.ask("has no sent marker and may hold rows that were already published: "+history, prose(in.unmarkedChoices())...)
 	case tailable && order == nil && !in.has("outbox.order_by"):
 		in.set("relay.after_send", config.AfterSendLeave, "there is no sent marker, and only the change log has the order of the rows")
 	case tailable && slices.ContainsFunc(in.columns, func(c *column) bool { return c.sqlType == "xid8" }):
 		in.set("relay.after_send", config.AfterSendLeave, "there is no sent marker, and the transaction id suggests readers that expect the rows to stay")
 	default:
-		in.ask("has no sent marker, and nothing shows whether it is a queue or a permanent log", in.unmarkedChoices()...)
+		in.ask("has no sent marker, and nothing shows whether it is a queue or a permanent log", prose(in.unmarkedChoices())...)
 	}
 }
 
@@ -135,8 +136,8 @@ func (in *inference) snapshot(ctx context.Context) {
 	}
 	if history != "" {
 		in.ask("its rows may already have been published: "+history,
-			"to publish only rows written from now on, add --set relay.snapshot=never",
-			"to publish the existing rows too, even if they were published before, add --set relay.snapshot=initial")
+			diagnosis.Say("to publish only rows written from now on, add --set relay.snapshot=never"),
+			diagnosis.Say("to publish the existing rows too, even if they were published before, add --set relay.snapshot=initial"))
 		return
 	}
 	in.set("relay.snapshot", config.SnapshotInitial, "no publication, replication slot or offsets table shows an earlier reader")

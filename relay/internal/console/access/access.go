@@ -53,7 +53,7 @@ type Control struct {
 	limits    limits
 }
 
-// New reads the token files. A file that cannot be used is a *event.SetupError.
+// New reads the token files. A file that cannot be used is a Diagnosis.
 func New(cfg *config.Config, log *slog.Logger) (*Control, error) {
 	hosts, hostsErr := httpaddr.ParseHosts(cfg.HTTP.AllowedHosts)
 	prefix, prefixErr := httpaddr.PathPrefix(cfg.HTTP.PathPrefix)

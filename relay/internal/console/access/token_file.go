@@ -11,9 +11,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/smallfile"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 const maxTokenFile = 64 << 10
@@ -43,8 +43,8 @@ func openTokenFiles(auth config.Auth) ([]*tokenFile, error) {
 			continue
 		}
 		if err := f.load(f.read()); err != nil {
-			return nil, &event.SetupError{Kind: event.SetupUsage, Thing: f.key(), Reason: err.Error(),
-				Fix: "name a file with one token per line, and delete lines without one\nadd a token with: openssl rand -hex 32 >> FILE"}
+			return nil, diagnosis.Usage.New(f.key(), err.Error()).
+				Say("name a file with one token per line, and delete lines without one\nadd a token with: openssl rand -hex 32 >> FILE")
 		}
 		files = append(files, f)
 	}
@@ -62,7 +62,7 @@ func (f *tokenFile) current(log *slog.Logger) []token {
 		return f.tokens
 	}
 	if err := f.load(content, err); err != nil {
-		log.Warn("token file is invalid; fix it before the next restart", "key", f.key(), "error", err.Error(), "valid_tokens", len(f.tokens))
+		log.Warn("token file is invalid; fix it before the next restart", "key", f.key(), "error", err, "valid_tokens", len(f.tokens))
 	} else {
 		log.Info("token file reloaded", "key", f.key(), "valid_tokens", len(f.tokens))
 	}

@@ -139,7 +139,7 @@ func (t *Topic) use(effort Effort, f func(context.Context) error) error {
 		err = t.attempt(ctx, f)
 	}
 	if err != nil && (t.failure == nil || denied(err) && !denied(t.failure)) && t.open.Err() == nil {
-		t.log.Warn("the console cannot share previews, jobs and charts with other relays", "topic", t.name(), "error", err.Error(),
+		t.log.Warn("the console cannot share previews, jobs and charts with other relays", "topic", t.name(), "error", err,
 			"hint", hint(err))
 	}
 	t.failure, t.retryAt = err, time.Now().Add(retryAfter)

@@ -2,27 +2,27 @@
 package preflight
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/postrider/postrider/internal/base/diagnosis"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // Finding is one observation. Its JSON form and its ids are public.
 type Finding struct {
-	ID       string   `json:"id"`
-	Cause    string   `json:"cause"`
-	Evidence string   `json:"evidence"`
-	Fix      []string `json:"fix"`
-	Warning  bool     `json:"warning,omitempty"` // The note is a risk that deserves action.
-	Topic    string   `json:"-"`                 // The finding is about this topic.
+	ID       string           `json:"id"`
+	Cause    string           `json:"cause"`
+	Evidence diagnosis.Text   `json:"evidence"`
+	Fix      []diagnosis.Text `json:"fix"`
+	Warning  bool             `json:"warning,omitempty"` // The note is a risk that deserves action.
+	Topic    string           `json:"-"`                 // The finding is about this topic.
 }
 
 // Skipped is a check, or a family such as "events.*", that could not run in full.
 type Skipped struct {
-	ID     string `json:"id"`
-	Reason string `json:"reason"`
+	ID     string         `json:"id"`
+	Reason diagnosis.Text `json:"reason"`
 }
 
 // Report collects the results of checks. It is not safe for concurrent use.
@@ -43,14 +43,14 @@ func NewReport() *Report {
 }
 
 // Add records a problem once. fix has one step per line.
-func (r *Report) Add(id, evidence, fix string) {
-	if !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Evidence == evidence }) {
-		r.Findings = append(r.Findings, newFinding(id, evidence, fix))
+func (r *Report) Add(id, evidence string, fix diagnosis.Text) {
+	if !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Evidence.String() == evidence }) {
+		r.Findings = append(r.Findings, newFinding(id, diagnosis.Say(evidence), fix))
 	}
 }
 
 // AddTopic records a problem of a topic.
-func (r *Report) AddTopic(id, topic, problem, fix string) {
+func (r *Report) AddTopic(id, topic, problem string, fix diagnosis.Text) {
 	next := len(r.Findings)
 	if r.Add(id, "topic "+topic+": "+problem, fix); len(r.Findings) > next {
 		r.Findings[next].Topic = topic
@@ -58,23 +58,29 @@ func (r *Report) AddTopic(id, topic, problem, fix string) {
 }
 
 // Note records a fact that needs no action.
-func (r *Report) Note(id, evidence string) { r.Notes = append(r.Notes, newFinding(id, evidence, "")) }
+func (r *Report) Note(id string, evidence diagnosis.Text) {
+	r.Notes = append(r.Notes, newFinding(id, evidence, nil))
+}
 
 // Warn records a risk as a note, so that a set-up that works still passes.
-func (r *Report) Warn(id, evidence, fix string) {
-	f := newFinding(id, evidence, fix)
+func (r *Report) Warn(id, evidence string, fix diagnosis.Text) {
+	f := newFinding(id, diagnosis.Say(evidence), fix)
 	f.Warning = true
 	r.Notes = append(r.Notes, f)
 }
 
-// Diagnose files a diagnosis by its severity.
-func (r *Report) Diagnose(d *diagnosis.Diagnosis) {
-	switch d.Severity {
-	case diagnosis.Fact:
-	case diagnosis.Risk:
-		r.Note(d.ID, d.Error())
-	case diagnosis.Slow, diagnosis.Fault:
-		r.Add(d.ID, d.Cause, d.Fix())
+// Diagnose files diagnoses under their ids, by their severity.
+func (r *Report) Diagnose(found ...*diagnosis.Diagnosis) {
+	for _, d := range found {
+		switch d.Severity {
+		case diagnosis.Fact:
+		case diagnosis.Risk:
+			r.Note(d.ID, d.Message())
+		case diagnosis.Slow, diagnosis.Fault:
+			r.Add(d.ID, d.Cause(), d.Fix)
+		case diagnosis.RefusesStart, diagnosis.RefusesFirstStart:
+			r.Add(d.ID, Describe(d), d.Fix)
+		}
 	}
 }
 
@@ -88,8 +94,8 @@ func (r *Report) Remarks() []Finding {
 	return slices.DeleteFunc(slices.Clone(r.Notes), func(n Finding) bool { return n.Warning })
 }
 
-func newFinding(id, evidence, fix string) Finding {
-	return Finding{ID: id, Evidence: evidence, Fix: advice.Steps(fix)}
+func newFinding(id string, evidence, fix diagnosis.Text) Finding {
+	return Finding{ID: id, Evidence: evidence, Fix: advice.Lines(fix)}
 }
 
 // Complete completes the suggested commands. Notes and skipped checks have theirs within the text.
@@ -108,23 +114,25 @@ func (r *Report) Complete(in advice.Invocation) {
 }
 
 // Skip records checks that could not run.
-func (r *Report) Skip(reason string, ids ...string) {
+func (r *Report) Skip(reason diagnosis.Text, ids ...string) {
 	for _, id := range ids {
-		if s := (Skipped{ID: id, Reason: reason}); !slices.Contains(r.Skipped, s) {
-			r.Skipped = append(r.Skipped, s)
+		if !slices.ContainsFunc(r.Skipped, func(s Skipped) bool { return s.ID == id && s.Reason.String() == reason.String() }) {
+			r.Skipped = append(r.Skipped, Skipped{id, reason})
 		}
 	}
 }
 
-// Record files a *event.SetupError as a finding and any other error as a check that could not run.
+// Record files a Diagnosis as a finding and any other error as a check that could not run.
 // It reports whether the check passed.
 func (r *Report) Record(id string, err error) bool {
-	if setup := event.AsSetup(err); setup != nil {
-		r.Unreachable = r.Unreachable || setup.Kind == event.SetupUnreachable
-		r.Add(id, setup.Thing+": "+setup.Reason, setup.Fix)
+	if setup := diagnosis.As(err); setup != nil {
+		r.Unreachable = r.Unreachable || setup.Kind == diagnosis.Unreachable
+		found := *setup
+		found.ID = cmp.Or(found.ID, id)
+		r.Diagnose(&found)
 	} else if err != nil {
 		r.Failed = true
-		r.Skip(err.Error(), id)
+		r.Skip(diagnosis.Message(err), id)
 	}
 	return err == nil
 }

@@ -3,7 +3,7 @@ package preflight
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // Check is one step of opening a store.
@@ -45,9 +45,9 @@ func Run(ctx context.Context, checks []Check) (failure error) {
 
 // Join merges setup errors into one, of the first one's kind. Any other error takes precedence, since it may pass.
 func Join(problems ...error) error {
-	var joined *event.SetupError
+	var joined *diagnosis.Diagnosis
 	for _, err := range problems {
-		switch next := event.AsSetup(err); {
+		switch next := diagnosis.As(err); {
 		case err == nil:
 		case next == nil:
 			return err
@@ -57,7 +57,7 @@ func Join(problems ...error) error {
 			if joined.Reason += "; "; next.Thing != joined.Thing {
 				joined.Reason += next.Thing + ": "
 			}
-			joined.Reason, joined.Fix = joined.Reason+next.Reason, joined.Fix+"\n"+next.Fix
+			joined.Reason, joined.Fix = joined.Reason+next.Reason, joined.Fix.Say("\n").Then(next.Fix)
 		}
 	}
 	if joined == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/avro"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/format/connect"
 )
@@ -51,7 +52,7 @@ func (r *Registry) askDerived(ctx context.Context, key derivedKey, text string) 
 	derived, err := avro.Parse(text)
 	if err != nil {
 		return &lookup{failure: &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_INVALID", Text: fmt.Sprintf("has no valid Avro schema: %.300s", err),
-			Hint: "Avro names hold only letters, digits and underscores; fix the row, then run postrider events retry EVENT_ID"}}
+			Hint: diagnosis.Say("Avro names hold only letters, digits and underscores; fix the row, then run ").Run("postrider events retry EVENT_ID")}}
 	}
 	subject := r.askSubject(ctx, key.subject)
 	if subject.failure != nil && subject.failure.Code != codeNotFound {

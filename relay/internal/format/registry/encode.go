@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/payload/catalog"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/format/avrojson"
@@ -70,7 +71,7 @@ func (r *Registry) Encode(to Target, document []byte) ([]byte, *event.Failure) {
 	}
 	return nil, &event.Failure{Class: event.ClassPermanent, Code: "PAYLOAD_INVALID",
 		Text: fmt.Sprintf("does not fit schema %d of subject %.200q: %v", tried[0].ID, to.Subject, rejection),
-		Hint: remedy + ", then run postrider events retry EVENT_ID"}
+		Hint: diagnosis.Say(remedy + ", then run ").Run("postrider events retry EVENT_ID")}
 }
 
 // Check says what would stop every event of a target. With derived, the relay makes the schemas.

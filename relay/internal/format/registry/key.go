@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -67,7 +68,7 @@ func (r *Registry) chooseKeySchema(to Target, subject *lookup, previous *schema)
 	case previous == nil && !r.o.DryRun && !errors.Is(err, ErrUnreadable):
 		return nil, &event.Failure{Class: event.ClassUnavailable, Code: "KEY_SCHEMA_UNKNOWN",
 			Text: fmt.Sprintf("cannot find which version of subject %.200q the topic's keys have: %.300s", to.Subject, err),
-			Hint: "publishing resumes when Kafka answers; or set record.key.version"}
+			Hint: diagnosis.Say("publishing resumes when Kafka answers; or set record.key.version")}
 	}
 	s := cmp.Or(previous, latest)
 	r.warn(fmt.Sprintf("keys of topic %s use version %d of subject %.200q, but a restarted relay takes the latest, which moves keys: %.300s",

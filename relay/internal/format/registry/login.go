@@ -2,12 +2,11 @@ package registry
 
 import (
 	"crypto/tls"
-	"errors"
 	"net/http"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/kafkaauth"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 	"github.com/postrider/postrider/relay/internal/text/reload"
@@ -96,11 +95,11 @@ func (l *login) sharedTLS() (*tls.Config, error) { return settings.RegistryTLS(l
 
 func (l *login) tlsConfig() (*tls.Config, error) {
 	unusable := func(key string, err error) error {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "schema_registry." + key, Reason: err.Error(), Fix: "name a readable PEM file"}
+		return diagnosis.Usage.New("schema_registry."+key, err.Error()).Say("name a readable PEM file")
 	}
 	t, err := l.sharedTLS()
-	if problem, ok := errors.AsType[settings.Problem](err); ok {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "kafka." + problem.Property, Reason: problem.Reason, Fix: problem.Fix}
+	if problem := diagnosis.As(err); problem != nil {
+		return nil, diagnosis.Usage.New("kafka."+problem.Thing, problem.Reason).Then(problem.Fix)
 	} else if err != nil {
 		return nil, err
 	}

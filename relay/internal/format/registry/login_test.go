@@ -163,7 +163,7 @@ func TestLogin_ADenialNamesTheSettingInUse(t *testing.T) {
 	} {
 		r, _ := d.open(sharedURL+c.properties, strings.Fields(c.variables)...)
 		d.status.Store(http.StatusUnauthorized)
-		require.Contains(t, r.Reach(t.Context()).Hint, c.want)
+		require.Contains(t, r.Reach(t.Context()).Hint.String(), c.want)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -30,7 +31,7 @@ type Options struct {
 	// DryRun is for commands that publish nothing. No schema is ever registered.
 	DryRun bool
 	// Warn, if set, is called once for each problem that stops no event.
-	Warn func(problem, remedy string)
+	Warn func(problem string, remedy diagnosis.Text)
 	// LastKey returns the newest key of a topic that accept takes, or nil. It wraps ErrUnreadable if trying again
 	// would not help.
 	LastKey func(ctx context.Context, topic string, accept func(key []byte) bool) ([]byte, error)
@@ -74,7 +75,7 @@ func New(cfg *config.Config, o Options) (*Registry, error) {
 
 func (r *Registry) warn(problem, remedy string) {
 	if r.o.Warn != nil && !r.warned.get(problem) {
-		r.o.Warn(problem, remedy)
+		r.o.Warn(problem, diagnosis.Say(remedy))
 	}
 	r.warned.put(problem, true)
 }
@@ -105,10 +106,10 @@ func notFound(err error) bool {
 // failed classifies the error of a request. Only an answer about the subject or the schema is an event's fault.
 func (r *Registry) failed(subject string, err error) *event.Failure {
 	f := &event.Failure{Class: event.ClassUnavailable, Code: codeUnavailable, Text: fmt.Sprintf("schema registry: %.300s", err),
-		Hint: "publishing resumes when the registry answers; check schema_registry.url"}
+		Hint: diagnosis.Say("publishing resumes when the registry answers; check schema_registry.url")}
 	e, answered := errors.AsType[*sr.ResponseError](err)
 	if _, noToken := errors.AsType[*kafkaauth.Error](err); noToken {
-		f.Hint = "check bearer.auth.issuer.endpoint.url and the client id, secret and scope"
+		f.Hint = diagnosis.Say("check bearer.auth.issuer.endpoint.url and the client id, secret and scope")
 	}
 	if !answered {
 		return f
@@ -122,12 +123,12 @@ func (r *Registry) failed(subject string, err error) *event.Failure {
 	f.Text = fmt.Sprintf("schema registry: subject %.200q: HTTP %d: %.300q", subject, e.StatusCode, e.Message)
 	switch {
 	case e.StatusCode == http.StatusUnauthorized || e.StatusCode == http.StatusForbidden:
-		f.Code, f.Hint = "SCHEMA_REGISTRY_DENIED", r.login.deniedHint()
+		f.Code, f.Hint = "SCHEMA_REGISTRY_DENIED", diagnosis.Say(r.login.deniedHint())
 	case notFound(err):
 		return r.missing(subject, "is not registered")
 	case e.StatusCode == http.StatusConflict || e.StatusCode == http.StatusUnprocessableEntity:
 		f.Class, f.Code = event.ClassPermanent, "SCHEMA_REJECTED"
-		f.Hint = "correct the payload or the subject's compatibility setting, then run postrider events retry EVENT_ID"
+		f.Hint = diagnosis.Say("correct the payload or the subject's compatibility setting, then run ").Run("postrider events retry EVENT_ID")
 	}
 	return f
 }
@@ -142,7 +143,7 @@ func (r *Registry) missing(subject, reason string) *event.Failure {
 func (r *Registry) unusable(subject, reason, remedy string) *event.Failure {
 	about := fmt.Sprintf("subject %.200q", subject)
 	return &event.Failure{Class: event.ClassPermanent, Code: codeNotFound, Grace: r.grace,
-		Text: about + " " + reason, Hint: remedy + ", then run postrider events retry --status DEAD --error " + shellquote.Word(codeNotFound+": "+about)}
+		Text: about + " " + reason, Hint: diagnosis.Say(remedy + ", then run ").Run("postrider events retry --status DEAD --error " + shellquote.Word(codeNotFound+": "+about))}
 }
 
 // Reach checks the address and the credentials, for when no subject is known.

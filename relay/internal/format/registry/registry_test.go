@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/format/connect"
@@ -55,7 +56,7 @@ func newRig(t *testing.T) *rig {
 // restart forgets everything, as a new process does.
 func (r *rig) restart() {
 	var err error
-	r.Registry, err = New(&r.cfg, Options{LastKey: r.readLastKey, Warn: func(problem, _ string) { r.warnings = append(r.warnings, problem) }})
+	r.Registry, err = New(&r.cfg, Options{LastKey: r.readLastKey, Warn: func(problem string, _ diagnosis.Text) { r.warnings = append(r.warnings, problem) }})
 	require.NoError(r.t, err)
 }
 

@@ -98,7 +98,7 @@ func (g *Guard) save(ctx context.Context, limit time.Duration) (written *kgo.Rec
 		g.unsaved = err != nil
 	}
 	if err != nil {
-		g.topic.Conn.Log.Debug("cannot record the outbox's table in the control topic", "error", err.Error())
+		g.topic.Conn.Log.Debug("cannot record the outbox's table in the control topic", "error", err)
 	}
 	return written
 }

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -56,9 +56,9 @@ func (n *NoLanes) decide(ctx context.Context, record lineage.Binding) (lineage.D
 func (n *NoLanes) Admit(ctx context.Context) error {
 	g, first := n.guard, !n.unchecked
 	record, err := n.awaitRecord(ctx)
-	if n.unchecked = err != nil && event.AsSetup(err) == nil; err != nil {
+	if n.unchecked = err != nil && diagnosis.As(err) == nil; err != nil {
 		if first && ctx.Err() == nil {
-			g.topic.Conn.Log.Warn("the control topic is unavailable, so a copy of this table will not be recognized, and neither will a lost field rule or a topic's new partitions", "error", err.Error())
+			g.topic.Conn.Log.Warn("the control topic is unavailable, so a copy of this table will not be recognized, and neither will a lost field rule or a topic's new partitions", "error", err)
 		}
 		return ctx.Err()
 	}
@@ -71,7 +71,7 @@ func (n *NoLanes) Admit(ctx context.Context) error {
 	}
 	if d.Relation == lineage.Another {
 		g.topic.Conn.Log.Warn("outbox.name belongs to another table; give this outbox a unique name, and its own topics if its database is a copy, such as staging",
-			"other_table", record.Table, "advice", "if this table replaces the other, "+control.HintReset)
+			"other_table", record.Table, "advice", diagnosis.Say("if this table replaces the other, ").Then(control.HintReset))
 		return nil
 	}
 	if first { // Later on, keys may have been hashed over other counts, and would move back.
@@ -95,7 +95,7 @@ func (n *NoLanes) awaitRecord(ctx context.Context) (record lineage.Binding, err 
 			record, err = n.guard.loadRecord(loading)
 		}
 		cancel()
-		if err = topic.ExplainForbidden(err); err == nil || event.AsSetup(err) != nil || time.Since(began) > recordWait || !task.Sleep(ctx, control.RecheckAfter) {
+		if err = topic.ExplainForbidden(err); err == nil || diagnosis.As(err) != nil || time.Since(began) > recordWait || !task.Sleep(ctx, control.RecheckAfter) {
 			return record, err
 		}
 	}
@@ -104,8 +104,8 @@ func (n *NoLanes) awaitRecord(ctx context.Context) (record lineage.Binding, err 
 // Keep updates the record until ctx ends, and once more then, because a short run finds its sample late.
 func (n *NoLanes) Keep(ctx context.Context) {
 	for n.unchecked && task.Sleep(ctx, saveEvery) {
-		if err := n.Admit(ctx); event.AsSetup(err) != nil {
-			n.guard.topic.Conn.Log.Error("this relay will be refused at its next start", "error", err.Error())
+		if err := n.Admit(ctx); diagnosis.As(err) != nil {
+			n.guard.topic.Conn.Log.Error("this relay will be refused at its next start", "error", err)
 		}
 	}
 	if n.saved.Table == "" {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
@@ -123,8 +123,8 @@ func (g *Guard) awaitEmpty(ctx context.Context, limit time.Duration) error {
 		}
 		list := strings.Join(names, ", ")
 		if time.Since(began) >= limit {
-			return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + g.topic.Name, Reason: "has running members: " + list,
-				Fix: "if they relay this outbox, stop them, then repeat the command\notherwise give this outbox a unique outbox.name"}
+			return diagnosis.Conflict.New("group "+g.topic.Name, "has running members: "+list).
+				Say("if they relay this outbox, stop them, then repeat the command\notherwise give this outbox a unique outbox.name")
 		}
 		if !logged {
 			g.topic.Conn.Log.Info("waiting for the group's members to leave or expire", "members", list, "at_most", limit.String())

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
@@ -78,10 +78,10 @@ func Check(properties map[string]string) error {
 	return usageErrors(problems)
 }
 
-func usageErrors(problems []settings.Problem) error {
+func usageErrors(problems diagnosis.List) error {
 	errs := make([]error, len(problems))
 	for i, p := range problems {
-		errs[i] = &event.SetupError{Kind: event.SetupUsage, Thing: "kafka." + p.Property, Reason: p.Reason, Fix: p.Fix}
+		errs[i] = diagnosis.Usage.New("kafka."+p.Thing, p.Reason).Then(p.Fix)
 	}
 	return errors.Join(errs...)
 }
@@ -111,7 +111,7 @@ func (a Access) Sharing(s *share.Set) *Access {
 func (a *Access) Connect(o conn.Options) (*conn.Conn, error) {
 	parsed, _, err := a.Settings()
 	if err != nil {
-		return nil, errors.New(err.Error()) // Callers decide whether they can do without Kafka, so this is no SetupError.
+		return nil, errors.New(err.Error()) // Callers decide whether they can do without Kafka, so this is no Diagnosis.
 	}
 	if a.shortIdle {
 		parsed.IdleTimeout = cmp.Or(parsed.IdleTimeout, 20*time.Second)

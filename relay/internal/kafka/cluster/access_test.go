@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
@@ -63,7 +64,7 @@ func TestSink_ForbiddenTopicWaitsForItsACL(t *testing.T) {
 				f := results[i].Failure
 				require.Equal(t, event.ClassUnavailable, f.Class, "no attempt is used up")
 				require.Equal(t, "TOPIC_AUTHORIZATION_FAILED", f.Code)
-				require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server "+seed+" --command-config CLIENT_PROPERTIES_FILE --add --allow-principal 'User:app' --operation Write --operation Describe --topic '"+forbidden+"'", f.Hint)
+				require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server "+seed+" --command-config CLIENT_PROPERTIES_FILE --add --allow-principal 'User:app' --operation Write --operation Describe --topic '"+forbidden+"'", f.Hint.String())
 			}
 		}
 		allow(t, seed, kadm.OpDescribe, forbidden)
@@ -80,17 +81,17 @@ func TestSink_ForbiddenProducerWaitsForItsACL(t *testing.T) {
 	k, props := guarded(t)
 	refused := k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ClusterAuthorizationFailed, TopLevel: true, Count: -1})
 	s := open(t, clustertest.Access(t, props), conn.Options{})
-	setup := event.AsSetup(s.Conn.Ping(t.Context()))
+	setup := diagnosis.As(s.Conn.Ping(t.Context()))
 	require.NotNil(t, setup)
-	require.Equal(t, event.SetupPermission, setup.Kind)
+	require.Equal(t, diagnosis.Permission, setup.Kind)
 	require.Contains(t, setup.Error(), "User:app is not authorized to use an idempotent producer (CLUSTER_AUTHORIZATION_FAILED)")
-	require.Contains(t, setup.Fix, "--allow-principal 'User:app' --operation IdempotentWrite --cluster")
+	require.Contains(t, setup.Fix.String(), "--allow-principal 'User:app' --operation IdempotentWrite --cluster")
 
 	for range 3 {
 		for _, r := range kafkatest.Send(t, s, kafkatest.Record("orders.a", "k", "1"), kafkatest.Record("orders.b", "k", "1")) {
 			require.Equal(t, event.ClassRelay, r.Failure.Class)
 			require.Equal(t, "CLUSTER_AUTHORIZATION_FAILED", r.Failure.Code)
-			require.Contains(t, r.Failure.Hint, "--operation IdempotentWrite --cluster")
+			require.Contains(t, r.Failure.Hint.String(), "--operation IdempotentWrite --cluster")
 		}
 	}
 	refused.Remove()
@@ -107,7 +108,7 @@ func TestSink_AssumesDefaultsWithoutTheDescribeConfigsACL(t *testing.T) {
 	findings := s.Topics.Check(t.Context(), []string{"orders.a", "hidden", "orders.missing"})
 	text := ""
 	for _, f := range findings {
-		text += f.String() + "\n"
+		text += f.Error() + "\n"
 	}
 	require.Contains(t, text, "topic orders.a: cannot read the topic configuration (TOPIC_AUTHORIZATION_FAILED); assuming Kafka's default max.message.bytes of 1048588; add the ACL: kafka-acls.sh --bootstrap-server "+k.ListenAddrs()[0]+" --command-config CLIENT_PROPERTIES_FILE --add --allow-principal 'User:app' --operation DescribeConfigs --topic 'orders.a'")
 	require.Contains(t, text, "topic hidden: Not authorized")
@@ -147,7 +148,7 @@ func TestGroup_NamesAMissingACL(t *testing.T) {
 			cfg := clustertest.Access(t, kafkatest.Properties(k.ListenAddrs()[0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN",
 				"sasl.jaas.config", `org.apache.kafka.common.security.plain.PlainLoginModule required username="app" password="app";`))
 			setup := refusal(t, cfg, control.Options{Outbox: "shop", Relay: "a", Table: "t", Lanes: 2, Flows: c.flows})
-			require.Equal(t, event.SetupPermission, setup.Kind)
+			require.Equal(t, diagnosis.Permission, setup.Kind)
 			for _, w := range c.want {
 				require.Contains(t, setup.Error(), w)
 			}
@@ -179,7 +180,7 @@ func TestGroup_SuggestedACLsSuffice(t *testing.T) {
 				if err := r.RefusedOr(t, func() bool { return r.owns(0) && r.owns(1) }); err == nil {
 					break
 				} else {
-					apply(event.AsSetup(err).Fix)
+					apply(diagnosis.As(err).Fix.String())
 				}
 			}
 			sinks := map[int]func() event.Writer{
@@ -193,7 +194,7 @@ func TestGroup_SuggestedACLsSuffice(t *testing.T) {
 				if result.Failure == nil {
 					break
 				}
-				apply(result.Failure.Hint)
+				apply(result.Failure.Hint.String())
 			}
 			t.Log(strings.Join(granted, "\n"))
 			require.LessOrEqual(t, len(granted), 4)

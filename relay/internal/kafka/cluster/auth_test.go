@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/tests/clustertest"
@@ -43,9 +44,9 @@ func TestSink_HealthShowsARefusedLogin(t *testing.T) {
 	require.NotNil(t, f)
 	require.Contains(t, []event.Class{event.ClassRelay, event.ClassUnavailable}, f.Class)
 	kafkatest.Until(t, "the login has failed", func() bool { return s.Health().Trouble != nil })
-	trouble := event.AsSetup(s.Health().Trouble)
+	trouble := diagnosis.As(s.Health().Trouble)
 	require.NotNil(t, trouble)
-	require.Equal(t, event.SetupPermission, trouble.Kind)
+	require.Equal(t, diagnosis.Permission, trouble.Kind)
 }
 
 func TestSink_WritesOverTLSWithAClientCertificate(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
@@ -183,7 +184,7 @@ func TestGroup_OneOfTwoRelaysWithAnInstanceIDWorks(t *testing.T) {
 			return
 		}
 		setup := older.Refusal(t)
-		require.Equal(t, event.SetupConflict, setup.Kind)
+		require.Equal(t, diagnosis.Conflict, setup.Kind)
 		require.EqualError(t, setup, "kafka.group.instance.id one: another relay joined with the same id and replaced this one; give each relay a unique id; or run only one relay")
 		kafkatest.Until(t, "the newer has all", func() bool { return all.Count("b") == 2 && newer.owns(0) })
 	})

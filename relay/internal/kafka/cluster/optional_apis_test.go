@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
@@ -81,10 +81,10 @@ func TestReset_NamesAChangeThatTheBrokersCannotMake(t *testing.T) {
 	seed := kafkatest.Cluster(t, without(kmsg.CreatePartitions, kmsg.DeleteTopics, kmsg.IncrementalAlterConfigs)).ListenAddrs()[0]
 	kafkatest.CreateTopic(t, seed, "shop.postrider", 2, nil)
 	for lanes, want := range map[int32][]string{1: {"DeleteTopics", "delete it"}, 2: {"IncrementalAlterConfigs", "cleanup.policy=compact"}, 3: {"CreatePartitions", "3 partitions"}} {
-		setup := event.AsSetup(reset(t, seed, control.Options{Outbox: "shop", Table: "t", Lanes: lanes}, conn.Options{}))
+		setup := diagnosis.As(reset(t, seed, control.Options{Outbox: "shop", Table: "t", Lanes: lanes}, conn.Options{}))
 		require.NotNil(t, setup)
 		require.Contains(t, setup.Reason, want[0])
-		require.Contains(t, setup.Fix, want[1])
+		require.Contains(t, setup.Fix.String(), want[1])
 	}
 }
 
@@ -105,7 +105,7 @@ func TestUncheckedCompactionIsReportedOnce(t *testing.T) {
 			g := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), conn.Options{Logger: log.logger()})
 			require.NoError(t, g.RefusedOr(t, func() bool { return all.Count("a") == 1 }))
 			for _, f := range open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{}).Topics.Check(t.Context(), []string{"orders"}) {
-				require.True(t, f.Minor, "%s", f)
+				require.Equal(t, diagnosis.Fact, f.Severity, "%s", f)
 			}
 			require.NoError(t, g.Topic().Prepare(t.Context()))
 			warnings := log.with("level=WARN")
@@ -118,7 +118,7 @@ func TestUncheckedCompactionIsReportedOnce(t *testing.T) {
 			require.Empty(t, r.Findings)
 			require.Len(t, r.Skipped, 1)
 			require.Equal(t, "kafka.control-topic", r.Skipped[0].ID)
-			for _, text := range []string{warnings[0], r.Skipped[0].Reason} {
+			for _, text := range []string{warnings[0], r.Skipped[0].Reason.String()} {
 				require.Contains(t, text, "compaction is unchecked")
 				require.Contains(t, text, "log position")
 				require.Equal(t, forbidden, strings.Contains(text, "--operation DescribeConfigs"), text)

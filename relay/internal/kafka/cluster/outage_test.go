@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
@@ -127,8 +128,8 @@ func TestSink_ReportsNothingAsSentWhileTheClusterIsDown(t *testing.T) {
 		cfg := clustertest.Access(t, kafkatest.Properties(seed))
 		first, err := cfg.Flow(conn.Options{Dial: wire.Dial, ResponseTimeout: 100 * time.Millisecond}, nil, 0)
 		require.NoError(t, err)
-		setup := event.AsSetup(first.Conn.Ping(t.Context()))
-		require.Equal(t, event.SetupUnreachable, setup.Kind)
+		setup := diagnosis.As(first.Conn.Ping(t.Context()))
+		require.Equal(t, diagnosis.Unreachable, setup.Kind)
 		recs := []event.Record{kafkatest.Record(topic, "a", "0"), kafkatest.Record(topic, "a", "1"), kafkatest.Record(topic, "b", "0"), kafkatest.Record(topic, "b", "1")}
 		for range 3 {
 			p := kafkatest.Begin(t.Context(), first, recs...)

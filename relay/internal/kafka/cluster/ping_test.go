@@ -18,14 +18,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
 // ping expects Ping to fail, and returns its error.
-func ping(t *testing.T, opts conn.Options, props map[string]string) *event.SetupError {
+func ping(t *testing.T, opts conn.Options, props map[string]string) *diagnosis.Diagnosis {
 	t.Helper()
 	if props["request.timeout.ms"] == "" {
 		props["request.timeout.ms"] = "5000"
@@ -33,9 +33,9 @@ func ping(t *testing.T, opts conn.Options, props map[string]string) *event.Setup
 	s := open(t, clustertest.Access(t, props), opts)
 	err := s.Conn.Ping(t.Context())
 	require.Error(t, err)
-	setup := event.AsSetup(err)
+	setup := diagnosis.As(err)
 	require.NotNil(t, setup, "%v", err)
-	require.NotEmpty(t, setup.Fix, "%v", err)
+	require.NotEmpty(t, setup.Fix.String(), "%v", err)
 	require.NotContains(t, err.Error(), "\n")
 	return setup
 }
@@ -101,26 +101,26 @@ func TestSink_PingNamesWhatIsWrong(t *testing.T) {
 	for _, c := range []struct {
 		name, seed string
 		props      []string
-		kind       event.SetupKind
+		kind       diagnosis.Kind
 		says       []string
 	}{
-		{"nothing listens", gone.Addr().String(), nil, event.SetupUnreachable, []string{gone.Addr().String(), "connection refused", "start the broker"}},
-		{"no such name", "no-such-host..invalid:9092", nil, event.SetupUnreachable, []string{"host name no-such-host..invalid cannot be resolved"}},
-		{"web server", web.Listener.Addr().String(), nil, event.SetupUsage, []string{"this is a web server, not Kafka", "bootstrap.servers"}},
-		{"web server, TLS wanted", web.Listener.Addr().String(), []string{"security.protocol", "SSL"}, event.SetupUsage, []string{"this is a web server"}},
-		{"PostgreSQL", server(t, false, "E\x00\x00\x00\x8fSFATAL\x00VFATAL\x00C0A000\x00"), nil, event.SetupUsage, []string{"this is a PostgreSQL server"}},
-		{"MySQL", server(t, true, "J\x00\x00\x00\x0a9.7.4\x00\x10\x00\x00\x00abcdefgh"), nil, event.SetupUsage, []string{"this is a MySQL or MariaDB server"}},
-		{"silence", server(t, true, ""), []string{"request.timeout.ms", "1000"}, event.SetupUnreachable, []string{"timed out waiting for a response"}},
-		{"TLS listener, PLAINTEXT client", secured, nil, event.SetupUsage, []string{"the listener requires TLS", "security.protocol to SSL"}},
-		{"plain listener, TLS client", open, []string{"security.protocol", "SSL", "request.timeout.ms", "1500"}, event.SetupUsage, []string{"TLS", "security.protocol"}},
-		{"unknown authority", secured, []string{"security.protocol", "SSL", "ssl.truststore.certificates", kafkatest.CertPEM(other.Cert)}, event.SetupUsage, []string{"an untrusted CA", "ssl.truststore.location"}},
-		{"another host's certificate", misnamed, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, event.SetupUsage, []string{"certificate does not match the host name"}},
-		{"expired certificate", expired, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, event.SetupUsage, []string{"certificate is not valid"}},
-		{"client certificate missing", mutual, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, event.SetupUsage, []string{"rejected the TLS handshake", "ssl.keystore.location"}},
-		{"wrong password", login, scram, event.SetupPermission, []string{"authentication as app failed", "SASL_AUTHENTICATION_FAILED", "password"}},
-		{"wrong password, PLAIN", login, []string{"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "plain", "sasl.password", "wrong"}, event.SetupPermission, []string{"authentication as plain failed"}},
-		{"mechanism not offered", login, append(scram[:0:0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token", "wrong"), event.SetupUsage, []string{"UNSUPPORTED_SASL_MECHANISM", "sasl.mechanism"}},
-		{"login missing", login, nil, event.SetupUsage, []string{"this Kafka listener requires SASL", "security.protocol to SASL_PLAINTEXT"}},
+		{"nothing listens", gone.Addr().String(), nil, diagnosis.Unreachable, []string{gone.Addr().String(), "connection refused", "start the broker"}},
+		{"no such name", "no-such-host..invalid:9092", nil, diagnosis.Unreachable, []string{"host name no-such-host..invalid cannot be resolved"}},
+		{"web server", web.Listener.Addr().String(), nil, diagnosis.Usage, []string{"this is a web server, not Kafka", "bootstrap.servers"}},
+		{"web server, TLS wanted", web.Listener.Addr().String(), []string{"security.protocol", "SSL"}, diagnosis.Usage, []string{"this is a web server"}},
+		{"PostgreSQL", server(t, false, "E\x00\x00\x00\x8fSFATAL\x00VFATAL\x00C0A000\x00"), nil, diagnosis.Usage, []string{"this is a PostgreSQL server"}},
+		{"MySQL", server(t, true, "J\x00\x00\x00\x0a9.7.4\x00\x10\x00\x00\x00abcdefgh"), nil, diagnosis.Usage, []string{"this is a MySQL or MariaDB server"}},
+		{"silence", server(t, true, ""), []string{"request.timeout.ms", "1000"}, diagnosis.Unreachable, []string{"timed out waiting for a response"}},
+		{"TLS listener, PLAINTEXT client", secured, nil, diagnosis.Usage, []string{"the listener requires TLS", "security.protocol to SSL"}},
+		{"plain listener, TLS client", open, []string{"security.protocol", "SSL", "request.timeout.ms", "1500"}, diagnosis.Usage, []string{"TLS", "security.protocol"}},
+		{"unknown authority", secured, []string{"security.protocol", "SSL", "ssl.truststore.certificates", kafkatest.CertPEM(other.Cert)}, diagnosis.Usage, []string{"an untrusted CA", "ssl.truststore.location"}},
+		{"another host's certificate", misnamed, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, diagnosis.Usage, []string{"certificate does not match the host name"}},
+		{"expired certificate", expired, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, diagnosis.Usage, []string{"certificate is not valid"}},
+		{"client certificate missing", mutual, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, diagnosis.Usage, []string{"rejected the TLS handshake", "ssl.keystore.location"}},
+		{"wrong password", login, scram, diagnosis.Permission, []string{"authentication as app failed", "SASL_AUTHENTICATION_FAILED", "password"}},
+		{"wrong password, PLAIN", login, []string{"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "plain", "sasl.password", "wrong"}, diagnosis.Permission, []string{"authentication as plain failed"}},
+		{"mechanism not offered", login, append(scram[:0:0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token", "wrong"), diagnosis.Usage, []string{"UNSUPPORTED_SASL_MECHANISM", "sasl.mechanism"}},
+		{"login missing", login, nil, diagnosis.Usage, []string{"this Kafka listener requires SASL", "security.protocol to SASL_PLAINTEXT"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -145,7 +145,7 @@ func TestSink_PingNamesAnAdvertisedAddressThatCannotBeUsed(t *testing.T) {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: &net.DNSError{Err: "no such host", Name: "kafka", IsNotFound: true}}
 	}
 	setup := ping(t, conn.Options{Dial: dial}, kafkatest.Properties("seed.example:9092"))
-	require.Equal(t, event.SetupUnreachable, setup.Kind)
+	require.Equal(t, diagnosis.Unreachable, setup.Kind)
 	require.Contains(t, setup.Error(), "the cluster is reachable at seed.example:9092, but advertises a broker address that cannot be used from this host: host name kafka cannot be resolved; set advertised.listeners")
 }
 

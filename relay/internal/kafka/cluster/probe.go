@@ -29,7 +29,7 @@ func (a *Access) Probe(ctx context.Context, key string, gauge Gauge, log *slog.L
 		p := &probe{gauges: map[Gauge]bool{}}
 		return p, task.Background(context.WithoutCancel(ctx), func(ctx context.Context) {
 			if err := a.WithClient(ctx, func(client *kgo.Client) error { p.run(ctx, client); return nil }, kgo.DisableClientMetrics()); err != nil {
-				log.Warn("cannot probe Kafka; outbox_kafka_up stays 0", "error", err.Error())
+				log.Warn("cannot probe Kafka; outbox_kafka_up stays 0", "error", err)
 			}
 		}), nil
 	})

@@ -32,7 +32,7 @@ func TestSink_RecordAboveTheSegmentSizeFailsAloneAndNamesTheSetting(t *testing.T
 		kafkatest.RequireAcked(t, []event.Result{results[0], results[1], results[3]})
 		require.Equal(t, event.ClassPermanent, results[2].Failure.Class)
 		require.Equal(t, "RECORD_LIST_TOO_LARGE", results[2].Failure.Code)
-		require.Contains(t, results[2].Failure.Hint, "segment.bytes")
+		require.Contains(t, results[2].Failure.Hint.String(), "segment.bytes")
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
@@ -70,40 +70,40 @@ func TestGroup_RefusesAnUnsuitableCluster(t *testing.T) {
 	}
 	old := kversion.Stable()
 	old.SetMaxKeyVersion(int16(kmsg.ConsumerGroupHeartbeat), 0)
-	const orReset = " on the topic; or " + control.HintReset
+	orReset := " on the topic; or " + control.HintReset.String()
 	for name, c := range map[string]struct {
 		opts   []kfake.Opt
 		before func(*testing.T, *kfake.Cluster)
 		props  []string
-		kind   event.SetupKind
+		kind   diagnosis.Kind
 		want   string
 	}{
-		"transaction.max.timeout.ms": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"transaction.max.timeout.ms": "10000"})}, kind: event.SetupUsage,
+		"transaction.max.timeout.ms": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"transaction.max.timeout.ms": "10000"})}, kind: diagnosis.Usage,
 			want: "relay.delivery: the transaction timeout of 15s exceeds the brokers' transaction.max.timeout.ms; lower kafka.transaction.timeout.ms; or raise transaction.max.timeout.ms on the brokers; or set delivery: at-least-once"},
-		"lanes": {before: topic(3, map[string]string{"cleanup.policy": "compact"}), kind: event.SetupConflict,
-			want: "topic shop.postrider: has 3 partitions, but relay.lanes is 2; the two must match; set relay.lanes: 3; or, to change the number of lanes, " + control.HintReset},
-		"cleanup.policy": {before: topic(2, nil), kind: event.SetupConflict,
+		"lanes": {before: topic(3, map[string]string{"cleanup.policy": "compact"}), kind: diagnosis.Conflict,
+			want: "topic shop.postrider: has 3 partitions, but relay.lanes is 2; the two must match; set relay.lanes: 3; or, to change the number of lanes, " + control.HintReset.String()},
+		"cleanup.policy": {before: topic(2, nil), kind: diagnosis.Conflict,
 			want: "topic shop.postrider: stores lane progress, which must not expire, but its cleanup.policy is delete; set cleanup.policy=compact" + orReset},
-		"cleanup.policy, both": {before: topic(2, map[string]string{"cleanup.policy": "compact,delete"}), kind: event.SetupConflict,
+		"cleanup.policy, both": {before: topic(2, map[string]string{"cleanup.policy": "compact,delete"}), kind: diagnosis.Conflict,
 			want: "topic shop.postrider: stores lane progress, which must not expire, but its cleanup.policy is compact,delete; set cleanup.policy=compact" + orReset},
-		"max.message.bytes": {before: topic(2, map[string]string{"cleanup.policy": "compact", "max.message.bytes": "100000"}), kind: event.SetupConflict,
+		"max.message.bytes": {before: topic(2, map[string]string{"cleanup.policy": "compact", "max.message.bytes": "100000"}), kind: diagnosis.Conflict,
 			want: "topic shop.postrider: its max.message.bytes is 100000, but progress records need up to 278528; set max.message.bytes=278528" + orReset},
-		"min.insync.replicas": {before: topic(2, map[string]string{"cleanup.policy": "compact", "min.insync.replicas": "2"}), kind: event.SetupConflict,
+		"min.insync.replicas": {before: topic(2, map[string]string{"cleanup.policy": "compact", "min.insync.replicas": "2"}), kind: diagnosis.Conflict,
 			want: "topic shop.postrider: min.insync.replicas is 2 with 1 replicas: no record can be acknowledged; set min.insync.replicas=1" + orReset},
-		"group.protocol, brokers too old": {opts: []kfake.Opt{kfake.MaxVersions(old)}, props: []string{"group.protocol", "consumer"}, kind: event.SetupUsage,
+		"group.protocol, brokers too old": {opts: []kfake.Opt{kfake.MaxVersions(old)}, props: []string{"group.protocol", "consumer"}, kind: diagnosis.Usage,
 			want: "kafka.group.protocol: the consumer protocol is unavailable: broker 0 does not support it; set group.protocol: classic; or run Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer in group.coordinator.rebalance.protocols"},
 		"group.protocol, switched off": {before: func(_ *testing.T, k *kfake.Cluster) {
 			k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ConsumerGroupHeartbeat}, Err: kerr.UnsupportedVersion, TopLevel: true, Count: -1})
-		}, props: []string{"group.protocol", "consumer"}, kind: event.SetupUsage,
+		}, props: []string{"group.protocol", "consumer"}, kind: diagnosis.Usage,
 			want: "kafka.group.protocol: the consumer protocol is unavailable: it is disabled on the brokers; set group.protocol: classic; or run Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer in group.coordinator.rebalance.protocols"},
 		"another assignor": {before: func(t *testing.T, k *kfake.Cluster) {
 			kafkatest.CreateTopic(t, k.ListenAddrs()[0], "shop.postrider", 2, map[string]string{"cleanup.policy": "compact"})
 			c := kafkatest.Client(t, k.ListenAddrs()[0], kgo.ConsumerGroup("shop.postrider"), kgo.ConsumeTopics("shop.postrider"), kgo.Balancers(kgo.RangeBalancer()))
 			kafkatest.Until(t, "another consumer is a member", func() bool { _, gen := c.GroupMetadata(); return gen > 0 })
-		}, kind: event.SetupConflict,
+		}, kind: diagnosis.Conflict,
 			want: "group shop.postrider: its members use an unknown assignment protocol; they are not relays, or run a different version; " +
 				"list them: postrider lanes reset --dry-run; if they are relays of this outbox, stop them; otherwise choose another outbox.name"},
-		"session": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"group.min.session.timeout.ms": "12000"})}, kind: event.SetupUsage,
+		"session": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"group.min.session.timeout.ms": "12000"})}, kind: diagnosis.Usage,
 			want: "relay.session_timeout: 10s is outside the range the brokers allow; choose a value between group.min.session.timeout.ms (6s by default) and group.max.session.timeout.ms"},
 	} {
 		t.Run(name, func(t *testing.T) {

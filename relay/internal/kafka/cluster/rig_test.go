@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
@@ -32,7 +33,7 @@ func open(t testing.TB, cfg *cluster.Access, o conn.Options) *cluster.Flow {
 func lookUp(t testing.TB, s *cluster.Flow, names ...string) {
 	t.Helper()
 	for _, f := range s.Topics.Check(t.Context(), names) {
-		require.False(t, f.Severe, "%s", f)
+		require.NotEqual(t, diagnosis.Fault, f.Severity, "%s", f)
 	}
 }
 
@@ -93,7 +94,7 @@ func newLanes(t testing.TB, seed string, n int32) *running {
 }
 
 // refusal starts a relay that must be refused.
-func refusal(t *testing.T, cfg *cluster.Access, o control.Options) *event.SetupError {
+func refusal(t *testing.T, cfg *cluster.Access, o control.Options) *diagnosis.Diagnosis {
 	t.Helper()
 	g := clustertest.Group(t, cfg, conn.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}, o, nil)
 	return kafkatest.Join(t, g.Run, kafkatest.NewKeeper(t, kafkatest.NewOwners(), "a")).Refusal(t)

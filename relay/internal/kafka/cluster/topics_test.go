@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
-	"github.com/postrider/postrider/relay/internal/kafka/topics"
 	"github.com/postrider/postrider/relay/internal/tests/clustertest"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -29,9 +29,9 @@ func TestSink_MissingTopicIsNoticedOnceItExists(t *testing.T) {
 		require.Equal(t, event.ClassPermanent, f.Class)
 		require.Equal(t, time.Hour, f.Grace)
 		require.Equal(t, "topic "+name+": does not exist", f.Text)
-		require.Contains(t, f.Hint, "kafka-topics.sh --bootstrap-server "+seed+" --create --topic '"+name+"' --partitions 12 --replication-factor ")
-		require.NotContains(t, f.Hint, "{")
-		require.Contains(t, f.Hint, "or set relay.create_topics.partitions and .replication_factor; then, if events are already DEAD, run postrider events retry --status DEAD")
+		require.Contains(t, f.Hint.String(), "kafka-topics.sh --bootstrap-server "+seed+" --create --topic '"+name+"' --partitions 12 --replication-factor ")
+		require.NotContains(t, f.Hint.String(), "{")
+		require.Contains(t, f.Hint.String(), "or set relay.create_topics.partitions and .replication_factor; then, if events are already DEAD, run postrider events retry --status DEAD")
 		kafkatest.CreateTopic(t, seed, name, 1, nil)
 		require.Eventually(t, func() bool { return kafkatest.Send(t, s, kafkatest.Record(name, "k", "v"))[0].Failure == nil }, kafkatest.HangLimit, 20*time.Millisecond)
 	})
@@ -49,7 +49,7 @@ func TestSink_CreatesTopicsByChoiceOnly(t *testing.T) {
 		require.Len(t, m.Topics[name].Partitions, 3)
 		found := s.Topics.Check(t.Context(), []string{name, name})
 		require.Len(t, found, 1)
-		require.True(t, found[0].Minor, "a cluster with one broker has one replica of each topic")
+		require.Equal(t, diagnosis.Fact, found[0].Severity, "a cluster with one broker has one replica of each topic")
 	})
 }
 
@@ -61,8 +61,8 @@ func TestSink_HintAsksForReplicasThatTheClusterHas(t *testing.T) {
 		require.NoError(t, err)
 		defer cluster.Close()
 		s := open(t, clustertest.Access(t, kafkatest.Properties(cluster.ListenAddrs()[0])), conn.Options{})
-		require.Contains(t, kafkatest.Send(t, s, kafkatest.Record("nowhere", "k", "v"))[0].Failure.Hint, want)
-		require.Contains(t, s.Topics.Check(t.Context(), []string{"elsewhere"})[0].Advice, want)
+		require.Contains(t, kafkatest.Send(t, s, kafkatest.Record("nowhere", "k", "v"))[0].Failure.Hint.String(), want)
+		require.Contains(t, s.Topics.Check(t.Context(), []string{"elsewhere"})[0].Fix.String(), want)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestSink_CheckTopics(t *testing.T) {
 	create("small", 3, map[string]*string{"min.insync.replicas": text("2"), "max.message.bytes": text("1000")})
 	create("compacted", 3, map[string]*string{"min.insync.replicas": text("2"), "cleanup.policy": text("compact,delete")})
 	s := open(t, clustertest.Access(t, kafkatest.Properties(seed, "max.request.size", "5000")), conn.Options{})
-	got := map[string][]topics.Finding{}
+	got := map[string]diagnosis.List{}
 	names := []string{"good", "single", "weak", "brittle", "pair", "impossible", "small", "compacted", "missing", "not legal", "good"}
 	for _, f := range s.Topics.Check(t.Context(), names) {
 		got[f.Topic] = append(got[f.Topic], f)
@@ -190,17 +190,17 @@ func TestSink_CheckTopics(t *testing.T) {
 		"not legal":  "the name contains ' '",
 	} {
 		require.Len(t, got[name], 1, name)
-		require.Contains(t, got[name][0].Problem, want)
-		require.Equal(t, name == "impossible" || name == "missing" || name == "not legal", got[name][0].Severe, name)
+		require.Contains(t, got[name][0].Reason, want)
+		require.Equal(t, name == "impossible" || name == "missing" || name == "not legal", got[name][0].Severity == diagnosis.Fault, name)
 	}
-	require.Equal(t, "raise it to 2: kafka-configs.sh --bootstrap-server "+seed+" --alter --entity-type topics --entity-name 'weak' --add-config min.insync.replicas=2", got["weak"][0].Advice)
-	require.NotContains(t, got["pair"][0].Advice, "kafka-configs.sh", "with two replicas, requiring both stops writes at every broker restart")
+	require.Equal(t, "raise it to 2: kafka-configs.sh --bootstrap-server "+seed+" --alter --entity-type topics --entity-name 'weak' --add-config min.insync.replicas=2", got["weak"][0].Fix.String())
+	require.NotContains(t, got["pair"][0].Fix.String(), "kafka-configs.sh", "with two replicas, requiring both stops writes at every broker restart")
 
 	k.Close()
 	down := open(t, clustertest.Access(t, kafkatest.Properties(seed, "request.timeout.ms", "1000")), conn.Options{}).Topics.Check(t.Context(), []string{"good"})
 	require.Len(t, down, 1)
-	require.True(t, down[0].Severe)
-	require.Contains(t, down[0].Problem, "metadata lookup failed: kafka broker "+seed)
+	require.Equal(t, diagnosis.Fault, down[0].Severity)
+	require.Contains(t, down[0].Reason, "metadata lookup failed: kafka broker "+seed)
 }
 
 const policyMessage = "not allowed on this plan"
@@ -238,5 +238,5 @@ func TestTopicPolicy_ShowsTheBrokersMessage(t *testing.T) {
 	require.ErrorContains(t, err, "2 partitions and cleanup.policy=compact")
 
 	s := open(t, clustertest.Access(t, kafkatest.Properties(seed)), conn.Options{CreateTopics: conn.CreateTopics{Partitions: 1}})
-	require.Contains(t, s.Topics.Check(t.Context(), []string{"orders"})[0].Problem, policyMessage)
+	require.Contains(t, s.Topics.Check(t.Context(), []string{"orders"})[0].Reason, policyMessage)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ConnectError returns why connections fail, as a *event.SetupError, or nil if they do not.
+// ConnectError returns why connections fail, as a Diagnosis, or nil if they do not.
 func (c *Conn) ConnectError() error {
 	if addr, err := c.connectErrors.last(); err != nil {
 		return c.diagnose(addr, err)

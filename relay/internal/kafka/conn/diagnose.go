@@ -14,18 +14,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/kafkaauth"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
 )
 
 // diagnose explains to an operator why a connection failed.
-func (c *Conn) diagnose(addr string, err error) *event.SetupError {
-	e := &event.SetupError{Kind: event.SetupUnreachable, Thing: "kafka broker " + addr, Err: err}
+func (c *Conn) diagnose(addr string, err error) *diagnosis.Diagnosis {
+	e := &diagnosis.Diagnosis{Kind: diagnosis.Unreachable, Thing: "kafka broker " + addr, Err: err}
 	if credentials, ok := errors.AsType[*kafkaauth.Error](err); ok {
-		e.Thing, e.Reason, e.Fix = credentials.Source, credentials.Err.Error(), credentials.Fix
+		e.Thing, e.Reason, e.Fix = credentials.Source, credentials.Err.Error(), diagnosis.Say(credentials.Fix)
 		if isCertificate(err) {
-			e.Kind = event.SetupUsage
+			e.Kind = diagnosis.Usage
 		}
 		return e
 	}
@@ -35,17 +36,17 @@ func (c *Conn) diagnose(addr string, err error) *event.SetupError {
 	var dns *net.DNSError
 	switch {
 	case errors.As(err, &dns):
-		e.Reason, e.Fix = "host name "+dns.Name+" cannot be resolved", "check bootstrap.servers and the brokers' advertised.listeners"
+		e.Reason, e.Fix = "host name "+dns.Name+" cannot be resolved", diagnosis.Say("check bootstrap.servers and the brokers' advertised.listeners")
 	case isRefused(err):
-		e.Reason, e.Fix = "connection refused", "start the broker\nor correct bootstrap.servers"
+		e.Reason, e.Fix = "connection refused", diagnosis.Say("start the broker\nor correct bootstrap.servers")
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
-		e.Reason, e.Fix = "no route to host", "check the network\nor correct bootstrap.servers"
+		e.Reason, e.Fix = "no route to host", diagnosis.Say("check the network\nor correct bootstrap.servers")
 	case isClosed(err):
-		e.Reason, e.Fix = "closed the connection immediately", c.protocolHint()
+		e.Reason, e.Fix = "closed the connection immediately", diagnosis.Say(c.protocolHint())
 	case IsContext(err), isTimeout(err):
-		e.Reason, e.Fix = "timed out waiting for a response", "check the network and firewalls\ncheck that the port belongs to a Kafka broker"
+		e.Reason, e.Fix = "timed out waiting for a response", diagnosis.Say("check the network and firewalls\ncheck that the port belongs to a Kafka broker")
 	default:
-		e.Reason, e.Fix = err.Error(), "check that the port in bootstrap.servers belongs to a Kafka broker"
+		e.Reason, e.Fix = err.Error(), diagnosis.Say("check that the port in bootstrap.servers belongs to a Kafka broker")
 	}
 	return e
 }
@@ -64,38 +65,38 @@ func (c *Conn) protocolHint() string {
 
 const skipHostCheck = "\nor set ssl.endpoint.identification.algorithm to none, which accepts any certificate from a trusted CA"
 
-func (c *Conn) diagnoseTLS(e *event.SetupError, err error) bool {
+func (c *Conn) diagnoseTLS(e *diagnosis.Diagnosis, err error) bool {
 	var unknown x509.UnknownAuthorityError
 	var host x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	var header tls.RecordHeaderError
 	var remote *net.OpError
 	var own *settings.PropertyError
-	e.Kind = event.SetupUsage
+	e.Kind = diagnosis.Usage
 	switch {
 	case errors.As(err, &own):
 		e.Thing, e.Reason = "kafka."+own.Property, own.Err.Error()
 	case errors.As(err, &host) && len(host.Certificate.DNSNames)+len(host.Certificate.IPAddresses) == 0:
 		e.Reason = fmt.Sprintf("its certificate has only a Common Name (%q) and no subject alternative name (SAN)", host.Certificate.Subject.CommonName)
-		e.Fix = "reissue the certificate with a SAN for " + host.Host + skipHostCheck
+		e.Fix = diagnosis.Say("reissue the certificate with a SAN for " + host.Host + skipHostCheck)
 	case errors.As(err, &host):
-		e.Reason, e.Fix = "its certificate does not match the host name: "+host.Error(), "use the certificate's host name in bootstrap.servers and advertised.listeners"+skipHostCheck
+		e.Reason, e.Fix = "its certificate does not match the host name: "+host.Error(), diagnosis.Say("use the certificate's host name in bootstrap.servers and advertised.listeners"+skipHostCheck)
 	case errors.As(err, &unknown):
-		e.Reason, e.Fix = "its certificate is signed by an untrusted CA", "set ssl.truststore.location to the CA's PEM file or a truststore that contains it"
+		e.Reason, e.Fix = "its certificate is signed by an untrusted CA", diagnosis.Say("set ssl.truststore.location to the CA's PEM file or a truststore that contains it")
 	case errors.As(err, &invalid):
-		e.Reason, e.Fix = "its certificate is not valid: "+invalid.Error(), "renew the broker's certificate\nor correct this host's clock"
+		e.Reason, e.Fix = "its certificate is not valid: "+invalid.Error(), diagnosis.Say("renew the broker's certificate\nor correct this host's clock")
 	case errors.As(err, &remote) && remote.Op == "remote error": // The broker sent a TLS alert.
-		e.Reason, e.Fix = "rejected the TLS handshake: "+remote.Err.Error(), "if the listener requires a client certificate, set ssl.keystore.location"
+		e.Reason, e.Fix = "rejected the TLS handshake: "+remote.Err.Error(), diagnosis.Say("if the listener requires a client certificate, set ssl.keystore.location")
 	case errors.As(err, &header):
-		e.Reason, e.Fix = "the listener does not use TLS", "set security.protocol to PLAINTEXT or SASL_PLAINTEXT\nor use the port of a TLS listener"
+		e.Reason, e.Fix = "the listener does not use TLS", diagnosis.Say("set security.protocol to PLAINTEXT or SASL_PLAINTEXT\nor use the port of a TLS listener")
 	default:
-		e.Kind = event.SetupUnreachable
+		e.Kind = diagnosis.Unreachable
 		return false
 	}
 	return true
 }
 
-func (c *Conn) diagnoseBroker(e *event.SetupError, err error) bool {
+func (c *Conn) diagnoseBroker(e *diagnosis.Diagnosis, err error) bool {
 	var broker *kerr.Error
 	if !errors.As(err, &broker) {
 		return false
@@ -105,14 +106,14 @@ func (c *Conn) diagnoseBroker(e *event.SetupError, err error) bool {
 	e.Fix = c.Hint(p.hint, "")
 	switch {
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.Config.UsesIAM():
-		e.Kind, e.Reason = event.SetupPermission, fmt.Sprintf("IAM authentication failed: %q", err)
-		e.Fix = "allow kafka-cluster:Connect in the IAM policy\ncheck the AWS credentials, the region and this host's clock"
+		e.Kind, e.Reason = diagnosis.Permission, fmt.Sprintf("IAM authentication failed: %q", err)
+		e.Fix = diagnosis.Say("allow kafka-cluster:Connect in the IAM policy\ncheck the AWS credentials, the region and this host's clock")
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		e.Kind, e.Reason = event.SetupPermission, fmt.Sprintf("authentication as %s failed (%s)", strings.TrimPrefix(c.Config.Principal(), "User:"), broker.Message)
+		e.Kind, e.Reason = diagnosis.Permission, fmt.Sprintf("authentication as %s failed (%s)", strings.TrimPrefix(c.Config.Principal(), "User:"), broker.Message)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		e.Kind, e.Reason = event.SetupPermission, fmt.Sprintf("%s is not authorized to use an idempotent producer (%s)", c.Config.Principal(), broker.Message)
+		e.Kind, e.Reason = diagnosis.Permission, fmt.Sprintf("%s is not authorized to use an idempotent producer (%s)", c.Config.Principal(), broker.Message)
 	case p.class == event.ClassRelay:
-		e.Kind = event.SetupUsage
+		e.Kind = diagnosis.Usage
 	}
 	return true
 }

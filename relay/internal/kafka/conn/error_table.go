@@ -3,6 +3,7 @@ package conn
 import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -17,44 +18,48 @@ type meaning struct {
 	perTopic bool
 	// grace is set if the topic may still be created; see Options.UnknownTopicGrace.
 	grace bool
-	hint  string
+	hint  diagnosis.Text
 }
 
 // Hints that other packages use. Conn.Hint fills in their placeholders.
 const (
 	HintCluster  = "publishing resumes when the cluster recovers"
-	HintTopicACL = "add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --topic '{topic}'"
 	HintCreating = "the relay creates missing topics and retries; if this continues, check the cluster's controller"
 	HintName     = "topic names have 1 to 249 letters, digits, '.', '_' or '-'"
 )
 
+var HintTopicACL = diagnosis.Say("add the ACL: ").Run("kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --topic '{topic}'")
+
 const (
 	hintProducer   = "the producer restarts automatically with a new producer id"
-	hintCreate     = "if the name is wrong, correct the configuration, or, if the row has that name, run postrider events retry EVENT_ID --to-topic NAME; if the name is right, create it: kafka-topics.sh --bootstrap-server {servers} --create --topic '{topic}' --partitions 12 --replication-factor {replicas}; or set relay.create_topics.partitions and .replication_factor; then, if events are already DEAD, run postrider events retry --status DEAD --error 'UNKNOWN_TOPIC_OR_PARTITION: topic {topic}:'"
-	hintLimit      = "raise the topic's max.message.bytes, then run postrider events retry EVENT_ID; or retry with --to-topic NAME"
 	hintUnexpected = "unexpected error for a produce request; check the broker's log"
 )
 
 var (
-	clusterOutage   = meaning{class: event.ClassUnavailable, hint: HintCluster}
-	producerRestart = meaning{class: event.ClassUnavailable, hint: hintProducer}
-	badSetup        = meaning{class: event.ClassRelay, hint: "check the kafka section of the configuration"}
-	badTopicSetup   = meaning{class: event.ClassRelay, perTopic: true, hint: "check the topic's configuration and the kafka section of the relay's configuration"}
+	hintCreate = diagnosis.Say("if the name is wrong, correct the configuration, or, if the row has that name, run ").Run("postrider events retry EVENT_ID --to-topic NAME").Say("; if the name is right, create it: ").Run("kafka-topics.sh --bootstrap-server {servers} --create --topic '{topic}' --partitions 12 --replication-factor {replicas}").Say("; or set relay.create_topics.partitions and .replication_factor; then, if events are already DEAD, run ").Run("postrider events retry --status DEAD --error 'UNKNOWN_TOPIC_OR_PARTITION: topic {topic}:'")
+	hintLimit  = diagnosis.Say("raise the topic's max.message.bytes, then run ").Run("postrider events retry EVENT_ID").Say("; or ").Run("retry with --to-topic NAME")
+)
+
+var (
+	clusterOutage   = meaning{class: event.ClassUnavailable, hint: diagnosis.Say(HintCluster)}
+	producerRestart = meaning{class: event.ClassUnavailable, hint: diagnosis.Say(hintProducer)}
+	badSetup        = meaning{class: event.ClassRelay, hint: diagnosis.Say("check the kafka section of the configuration")}
+	badTopicSetup   = meaning{class: event.ClassRelay, perTopic: true, hint: diagnosis.Say("check the topic's configuration and the kafka section of the relay's configuration")}
 	topicDenied     = meaning{class: event.ClassUnavailable, hint: HintTopicACL}
-	clusterDenied   = meaning{class: event.ClassRelay, hint: "add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation IdempotentWrite --cluster"}
+	clusterDenied   = meaning{class: event.ClassRelay, hint: diagnosis.Say("add the ACL: ").Run("kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation IdempotentWrite --cluster")}
 	missingTopic    = meaning{class: event.ClassPermanent, grace: true, hint: hintCreate}
 	tooLarge        = meaning{class: event.ClassPermanent, batch: true, hint: hintLimit}
-	badRecord       = meaning{class: event.ClassPermanent, batch: true, hint: "check the broker's log for why the record was rejected"}
-	maybeTransient  = meaning{class: event.ClassRetriable, batch: true, hint: "check the broker's log for the cause"}
+	badRecord       = meaning{class: event.ClassPermanent, batch: true, hint: diagnosis.Say("check the broker's log for why the record was rejected")}
+	maybeTransient  = meaning{class: event.ClassRetriable, batch: true, hint: diagnosis.Say("check the broker's log for the cause")}
 	aboveSegment    = meaning{class: event.ClassPermanent, batch: true,
-		hint: "raise the topic's segment.bytes, then run postrider events retry EVENT_ID; or retry with --to-topic NAME"}
+		hint: diagnosis.Say("raise the topic's segment.bytes, then run ").Run("postrider events retry EVENT_ID").Say("; or ").Run("retry with --to-topic NAME")}
 	badEventTime = meaning{class: event.ClassPermanent, batch: true,
-		hint: "fix the row, or raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms, then run postrider events retry EVENT_ID"}
+		hint: diagnosis.Say("fix the row, or raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms, then run ").Run("postrider events retry EVENT_ID")}
 	// Azure Event Hubs reports a codec that it lacks as an unsupported message format.
 	badFormat = meaning{class: event.ClassRelay, perTopic: true,
-		hint: "set kafka.compression.type to none or to a codec that the cluster accepts; if it is none, check the topic's compression.type and message.format.version"}
+		hint: diagnosis.Say("set kafka.compression.type to none or to a codec that the cluster accepts; if it is none, check the topic's compression.type and message.format.version")}
 	// unexpected is for codes that a Produce request should not get. They say nothing about the record.
-	unexpected = meaning{class: event.ClassUnavailable, hint: hintUnexpected}
+	unexpected = meaning{class: event.ClassUnavailable, hint: diagnosis.Say(hintUnexpected)}
 )
 
 // meanings has every error code of the protocol. A test fails if the client library knows one that is missing.
@@ -68,10 +73,10 @@ var meanings = map[*kerr.Error]meaning{
 
 	// The broker rejects a topic.
 	kerr.UnknownTopicOrPartition:  missingTopic,
-	kerr.InvalidTopicException:    {class: event.ClassPermanent, hint: HintName},
+	kerr.InvalidTopicException:    {class: event.ClassPermanent, hint: diagnosis.Say(HintName)},
 	kerr.TopicAuthorizationFailed: topicDenied,
-	kerr.UnknownTopicID:           {class: event.ClassUnavailable, hint: "the topic was deleted and recreated; the relay refreshes its metadata automatically"},
-	kerr.InconsistentTopicID:      {class: event.ClassUnavailable, hint: "the topic was deleted and recreated; the relay refreshes its metadata automatically"},
+	kerr.UnknownTopicID:           {class: event.ClassUnavailable, hint: diagnosis.Say("the topic was deleted and recreated; the relay refreshes its metadata automatically")},
+	kerr.InconsistentTopicID:      {class: event.ClassUnavailable, hint: diagnosis.Say("the topic was deleted and recreated; the relay refreshes its metadata automatically")},
 
 	// The cluster is temporarily unavailable.
 	kerr.LeaderNotAvailable:           clusterOutage,
@@ -84,10 +89,10 @@ var meanings = map[*kerr.Error]meaning{
 	kerr.CoordinatorLoadInProgress:    clusterOutage,
 	kerr.CoordinatorNotAvailable:      clusterOutage,
 	kerr.NotCoordinator:               clusterOutage,
-	kerr.NotEnoughReplicas:            {class: event.ClassUnavailable, hint: "fewer replicas are in sync than min.insync.replicas requires; restore the unavailable brokers"},
-	kerr.NotEnoughReplicasAfterAppend: {class: event.ClassUnavailable, hint: "fewer replicas are in sync than min.insync.replicas requires; restore the unavailable brokers"},
+	kerr.NotEnoughReplicas:            {class: event.ClassUnavailable, hint: diagnosis.Say("fewer replicas are in sync than min.insync.replicas requires; restore the unavailable brokers")},
+	kerr.NotEnoughReplicasAfterAppend: {class: event.ClassUnavailable, hint: diagnosis.Say("fewer replicas are in sync than min.insync.replicas requires; restore the unavailable brokers")},
 	kerr.NotController:                clusterOutage,
-	kerr.KafkaStorageError:            {class: event.ClassUnavailable, hint: "the broker has a disk error; check its log"},
+	kerr.KafkaStorageError:            {class: event.ClassUnavailable, hint: diagnosis.Say("the broker has a disk error; check its log")},
 	kerr.LogDirNotFound:               clusterOutage,
 	kerr.ReassignmentInProgress:       clusterOutage,
 	kerr.ListenerNotFound:             clusterOutage,
@@ -98,7 +103,7 @@ var meanings = map[*kerr.Error]meaning{
 	kerr.PreferredLeaderNotAvailable:  clusterOutage,
 	kerr.EligibleLeadersNotAvailable:  clusterOutage,
 	kerr.ElectionNotNeeded:            clusterOutage,
-	kerr.ThrottlingQuotaExceeded:      {class: event.ClassUnavailable, hint: "the client exceeded its quota; raise the quota, or wait"},
+	kerr.ThrottlingQuotaExceeded:      {class: event.ClassUnavailable, hint: diagnosis.Say("the client exceeded its quota; raise the quota, or wait")},
 	kerr.NewLeaderElected:             clusterOutage,
 	kerr.RebootstrapRequired:          clusterOutage,
 	kerr.OperationNotAttempted:        clusterOutage,
@@ -120,33 +125,33 @@ var meanings = map[*kerr.Error]meaning{
 	// The relay's configuration or ACLs are wrong.
 	kerr.ClusterAuthorizationFailed:         clusterDenied,
 	kerr.TransactionalIDAuthorizationFailed: clusterDenied,
-	kerr.SaslAuthenticationFailed:           {class: event.ClassRelay, hint: "check sasl.mechanism, user and password"},
-	kerr.UnsupportedSaslMechanism:           {class: event.ClassRelay, hint: "set sasl.mechanism to one that the broker's listener offers"},
-	kerr.IllegalSaslState:                   {class: event.ClassRelay, hint: "the listener expects a different authentication method; check security.protocol and sasl.mechanism"},
-	kerr.UnsupportedVersion:                 {class: event.ClassRelay, hint: "the broker does not support this protocol version; check that it runs a supported version of Kafka"},
+	kerr.SaslAuthenticationFailed:           {class: event.ClassRelay, hint: diagnosis.Say("check sasl.mechanism, user and password")},
+	kerr.UnsupportedSaslMechanism:           {class: event.ClassRelay, hint: diagnosis.Say("set sasl.mechanism to one that the broker's listener offers")},
+	kerr.IllegalSaslState:                   {class: event.ClassRelay, hint: diagnosis.Say("the listener expects a different authentication method; check security.protocol and sasl.mechanism")},
+	kerr.UnsupportedVersion:                 {class: event.ClassRelay, hint: diagnosis.Say("the broker does not support this protocol version; check that it runs a supported version of Kafka")},
 	kerr.InvalidRequiredAcks:                badTopicSetup,
-	kerr.InvalidRequest:                     {class: event.ClassRelay, perTopic: true, hint: "the broker rejected the request as invalid; check that it runs a supported version of Kafka"},
-	kerr.InvalidTimestamp:                   {class: event.ClassRelay, perTopic: true, hint: "record timestamps come from this host; compare its clock with the brokers' clocks, and check the topic's message.timestamp settings"},
+	kerr.InvalidRequest:                     {class: event.ClassRelay, perTopic: true, hint: diagnosis.Say("the broker rejected the request as invalid; check that it runs a supported version of Kafka")},
+	kerr.InvalidTimestamp:                   {class: event.ClassRelay, perTopic: true, hint: diagnosis.Say("record timestamps come from this host; compare its clock with the brokers' clocks, and check the topic's message.timestamp settings")},
 	kerr.UnsupportedCompressionType:         badFormat,
 	kerr.UnsupportedForMessageFormat:        badFormat,
-	kerr.PolicyViolation:                    {class: event.ClassRelay, perTopic: true, hint: "a cluster policy rejected the request; contact the cluster's operators"},
+	kerr.PolicyViolation:                    {class: event.ClassRelay, perTopic: true, hint: diagnosis.Say("a cluster policy rejected the request; contact the cluster's operators")},
 	kerr.SecurityDisabled:                   badSetup,
-	kerr.MismatchedEndpointType:             {class: event.ClassRelay, hint: "bootstrap.servers points to a controller; list brokers instead"},
-	kerr.UnsupportedEndpointType:            {class: event.ClassRelay, hint: "bootstrap.servers points to a controller; list brokers instead"},
+	kerr.MismatchedEndpointType:             {class: event.ClassRelay, hint: diagnosis.Say("bootstrap.servers points to a controller; list brokers instead")},
+	kerr.UnsupportedEndpointType:            {class: event.ClassRelay, hint: diagnosis.Say("bootstrap.servers points to a controller; list brokers instead")},
 	kerr.PrincipalDeserializationFailure:    badSetup,
 	kerr.InvalidPrincipalType:               badSetup,
-	kerr.InconsistentClusterID:              {class: event.ClassRelay, hint: "bootstrap.servers lists brokers from different clusters"},
+	kerr.InconsistentClusterID:              {class: event.ClassRelay, hint: diagnosis.Say("bootstrap.servers lists brokers from different clusters")},
 	kerr.DelegationTokenAuthDisabled:        badSetup,
 	kerr.DelegationTokenNotFound:            badSetup,
 	kerr.DelegationTokenOwnerMismatch:       badSetup,
 	kerr.DelegationTokenRequestNotAllowed:   badSetup,
 	kerr.DelegationTokenAuthorizationFailed: badSetup,
-	kerr.DelegationTokenExpired:             {class: event.ClassRelay, hint: "renew the delegation token"},
+	kerr.DelegationTokenExpired:             {class: event.ClassRelay, hint: diagnosis.Say("renew the delegation token")},
 
 	// A topic cannot be created.
 	kerr.TopicAlreadyExists:       clusterOutage, // Another client has just created it.
 	kerr.InvalidPartitions:        badTopicSetup,
-	kerr.InvalidReplicationFactor: {class: event.ClassRelay, perTopic: true, hint: "the replication factor for new topics exceeds the number of brokers"},
+	kerr.InvalidReplicationFactor: {class: event.ClassRelay, perTopic: true, hint: diagnosis.Say("the replication factor for new topics exceeds the number of brokers")},
 	kerr.InvalidReplicaAssignment: badTopicSetup,
 	kerr.InvalidConfig:            badTopicSetup,
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
@@ -51,7 +52,7 @@ func classify(err error) (meaning, string) {
 	case errors.Is(err, kgo.ErrMaxBuffered):
 		return meaning{class: event.ClassUnavailable}, CodeBufferFull
 	case isCertificate(err):
-		return meaning{class: event.ClassRelay, hint: "check the ssl.* properties"}, CodeTLS
+		return meaning{class: event.ClassRelay, hint: diagnosis.Say("check the ssl.* properties")}, CodeTLS
 	case isNetwork(err):
 		return clusterOutage, CodeUnreachable
 	}
@@ -78,7 +79,7 @@ func IsProducerError(err error) bool {
 		return false
 	}
 	m, _ := classify(err)
-	return m == producerRestart || IsCoordinatorError(err) || errors.Is(err, kerr.TransactionalIDAuthorizationFailed)
+	return m.hint.String() == hintProducer || IsCoordinatorError(err) || errors.Is(err, kerr.TransactionalIDAuthorizationFailed)
 }
 
 // IsCoordinatorError reports whether a coordinator has moved, or is not elected yet.
@@ -100,8 +101,8 @@ func IsForbidden(err error) bool {
 // Failure describes an error that a topic's records have met.
 func (c *Conn) Failure(topic string, err error) *event.Failure {
 	m, code := classify(err)
-	if m.hint == hintCreate && c.Options.CreateTopics != (CreateTopics{}) {
-		m.hint = HintCreating
+	if m.hint.String() == hintCreate.String() && c.Options.CreateTopics != (CreateTopics{}) {
+		m.hint = diagnosis.Say(HintCreating)
 	}
 	f := &event.Failure{Class: m.class, Code: code, Hint: c.Hint(m.hint, topic), Text: fmt.Sprintf("topic %s: %s", topic, err)}
 	if broker, ok := errors.AsType[*kerr.Error](err); ok {
@@ -139,16 +140,16 @@ func Cancelled() *event.Failure {
 }
 
 // Hint replaces {servers}, {principal}, {replicas} and {topic} in a remedy.
-func (c *Conn) Hint(hint, topic string) string {
-	if !strings.Contains(hint, "{") {
+func (c *Conn) Hint(hint diagnosis.Text, topic string) diagnosis.Text {
+	if !strings.Contains(hint.String(), "{") {
 		return hint
 	}
 	var principal string
-	if strings.Contains(hint, "{principal}") {
+	if strings.Contains(hint.String(), "{principal}") {
 		principal = c.Config.Principal() // This may decrypt a keystore.
 	}
 	if principal == settings.Anonymous {
-		hint = "set credentials, or, for every unauthenticated client, " + hint
+		hint = diagnosis.Say("set credentials, or, for every unauthenticated client, ").Then(hint)
 	}
 	inQuotes := strings.NewReplacer("'", `'\''`).Replace
 	replicas := min(max(c.Brokers(), 1), 3)
@@ -156,6 +157,6 @@ func (c *Conn) Hint(hint, topic string) string {
 	if c.Config.UsesTLS() || c.Config.UsesSASL() { // Hints are stored and served, so the file's path is left to package advice.
 		servers += " --command-config " + advice.ClientProperties
 	}
-	return strings.NewReplacer("{replicas}", strconv.Itoa(int(replicas)), "{servers}", servers,
-		"{topic}", inQuotes(topic), "{principal}", inQuotes(principal)).Replace(hint)
+	return hint.Replace("{replicas}", strconv.Itoa(int(replicas)), "{servers}", servers,
+		"{topic}", inQuotes(topic), "{principal}", inQuotes(principal))
 }

@@ -34,7 +34,7 @@ func TestMeanings_CoverEveryErrorCode(t *testing.T) {
 		p, placed := meanings[err]
 		require.True(t, placed, "%s (%d) has no place", err.Message, code)
 		require.Contains(t, []event.Class{event.ClassRetriable, event.ClassPermanent, event.ClassUnavailable, event.ClassRelay}, p.class)
-		require.NotEmpty(t, p.hint, err.Message)
+		require.NotEmpty(t, p.hint.String(), err.Message)
 		if p.batch {
 			require.Contains(t, []event.Class{event.ClassRetriable, event.ClassPermanent}, p.class, "%s: only a record can be at fault", err.Message)
 		}
@@ -111,7 +111,7 @@ func TestFailure_OfOneTopicDoesNotStopTheRelay(t *testing.T) {
 func TestFailure_ACLHintIsSafeToPaste(t *testing.T) {
 	t.Parallel()
 	hint := func(more ...string) string {
-		return open(t, kafkatest.Properties("a:1", more...), Options{}).Failure("orders", kerr.TopicAuthorizationFailed).Hint
+		return open(t, kafkatest.Properties("a:1", more...), Options{}).Failure("orders", kerr.TopicAuthorizationFailed).Hint.String()
 	}
 	require.Contains(t, hint(), "for every unauthenticated client")
 	require.Contains(t, hint("security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "o'neil", "sasl.password", "p"),
@@ -122,17 +122,17 @@ func TestFailure_FillsInItsHint(t *testing.T) {
 	t.Parallel()
 	s := open(t, kafkatest.Properties("a:1", "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "app", "sasl.password", "hidden"), Options{})
 	f := s.Failure("orders", kerr.TopicAuthorizationFailed)
-	require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server a:1 --command-config CLIENT_PROPERTIES_FILE --add --allow-principal 'User:app' --operation Write --operation Describe --topic 'orders'", f.Hint)
+	require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server a:1 --command-config CLIENT_PROPERTIES_FILE --add --allow-principal 'User:app' --operation Write --operation Describe --topic 'orders'", f.Hint.String())
 	require.NotContains(t, f.Error(), "hidden")
 	require.Zero(t, f.Grace)
 	f = s.Failure("orders", kerr.UnknownTopicOrPartition)
 	require.Equal(t, time.Minute, f.Grace)
-	require.Contains(t, f.Hint, "--create --topic 'orders'")
+	require.Contains(t, f.Hint.String(), "--create --topic 'orders'")
 }
 
 func TestDiagnose_NamesTheSourceOfCredentials(t *testing.T) {
 	t.Parallel()
 	err := fmt.Errorf("log in: %w", &kafkaauth.Error{Source: "AWS credentials", Err: errors.New("no region"), Fix: "set AWS_REGION"})
 	setup := new(Conn).diagnose("broker:9092", err)
-	require.Equal(t, []string{"AWS credentials", "no region", "set AWS_REGION"}, []string{setup.Thing, setup.Reason, setup.Fix})
+	require.Equal(t, []string{"AWS credentials", "no region", "set AWS_REGION"}, []string{setup.Thing, setup.Reason, setup.Fix.String()})
 }

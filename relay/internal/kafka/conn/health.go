@@ -12,7 +12,7 @@ type Health struct {
 	Topics     []string // of the partitions whose response is overdue; at most 10
 	// Trouble is why connections fail: set by a failed attempt, cleared by one that succeeds. A network
 	// failure is also cleared when the broker answers on an open connection. It is also set while a broker keeps
-	// closing the connection on a request. It is a *event.SetupError, or nil.
+	// closing the connection on a request. It is a Diagnosis, or nil.
 	Trouble error
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 const (
@@ -99,15 +99,15 @@ func (l *requestLimit) closed(broker string, size int, sentAt time.Time) {
 	})
 }
 
-// requestError returns a *event.SetupError if a broker keeps closing the connection on requests that cannot shrink, or nil.
+// requestError returns a Diagnosis if a broker keeps closing the connection on requests that cannot shrink, or nil.
 func (c *Conn) requestError() error {
 	l := &c.requests
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for key, s := range l.streaks {
 		if s.closes >= closesToAct && time.Since(s.at) < slowMemory {
-			return &event.SetupError{Kind: event.SetupUnreachable, Thing: "kafka broker " + key.broker,
-				Reason: fmt.Sprintf("closes the connection on a produce request of %d bytes", s.size), Fix: "check the broker's log\nif the request is too large, " + hintRequestSize}
+			return diagnosis.Unreachable.New("kafka broker "+key.broker,
+				fmt.Sprintf("closes the connection on a produce request of %d bytes", s.size)).Say("check the broker's log\nif the request is too large, " + hintRequestSize)
 		}
 	}
 	return nil
@@ -115,11 +115,11 @@ func (c *Conn) requestError() error {
 
 // WaitHint is the hint for a record that waits for a response, its own or an earlier record's. A request that the broker
 // keeps refusing is never answered, so waiting for the cluster would not help then.
-func (c *Conn) WaitHint() string {
+func (c *Conn) WaitHint() diagnosis.Text {
 	if cause := c.requestError(); cause != nil {
-		return cause.Error()
+		return diagnosis.Message(cause)
 	}
-	return HintCluster
+	return diagnosis.Say(HintCluster)
 }
 
 // LoweredLimit returns the size to which requests with several records have been lowered, or 0. Unlike max.request.size it

@@ -101,7 +101,7 @@ func (c *Conn) Replace(old *Client, reason string) {
 	}
 	fresh, err := c.newShared()
 	if err != nil {
-		c.Log.Warn("cannot recreate the Kafka client", "error", err.Error())
+		c.Log.Warn("cannot recreate the Kafka client", "error", err)
 		return
 	}
 	c.Log.Info("recreating the Kafka client", "reason", reason)
@@ -138,7 +138,7 @@ func (c *Conn) abandonClients() {
 	}
 	fresh, err := c.newShared()
 	if err != nil {
-		c.Log.Warn("cannot recreate the Kafka client", "error", err.Error())
+		c.Log.Warn("cannot recreate the Kafka client", "error", err)
 		return
 	}
 	for old := range all.open {

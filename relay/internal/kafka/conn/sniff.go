@@ -10,7 +10,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // sniffWait bounds the inspection of a port that does not answer like a broker.
@@ -22,7 +22,7 @@ var hello = []byte{0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 7, 0, 0}
 
 // sniff sends hello without TLS and identifies the server by the first bytes of its response. If the port closes the
 // connection instead, sniff tries a TLS handshake. It returns nil if it learns nothing.
-func (c *Conn) sniff(ctx context.Context, addr string) *event.SetupError {
+func (c *Conn) sniff(ctx context.Context, addr string) *diagnosis.Diagnosis {
 	ctx, cancel := context.WithTimeout(ctx, sniffWait)
 	defer cancel()
 	conn, err := c.connect(ctx, "tcp", addr)
@@ -55,15 +55,15 @@ func (c *Conn) speaksTLS(ctx context.Context, addr string) bool {
 	return err == nil || errors.As(err, &remote) && remote.Op == "remote error"
 }
 
-func speaksTLS(addr string) *event.SetupError {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "kafka broker " + addr, Reason: "the listener requires TLS",
-		Fix: "set security.protocol to SSL or SASL_SSL"}
+func speaksTLS(addr string) *diagnosis.Diagnosis {
+	return diagnosis.Usage.New("kafka broker "+addr, "the listener requires TLS").
+		Say("set security.protocol to SSL or SASL_SSL")
 }
 
 // recognise identifies a server by the start of its response.
-func (c *Conn) recognise(addr string, b []byte) *event.SetupError {
-	e := &event.SetupError{Kind: event.SetupUsage, Thing: "kafka broker " + addr,
-		Fix: "correct the port in bootstrap.servers"}
+func (c *Conn) recognise(addr string, b []byte) *diagnosis.Diagnosis {
+	e := &diagnosis.Diagnosis{Kind: diagnosis.Usage, Thing: "kafka broker " + addr,
+		Fix: diagnosis.Say("correct the port in bootstrap.servers")}
 	switch {
 	case bytes.HasPrefix(b, []byte("HTTP/")):
 		e.Reason = "this is a web server, not Kafka"
@@ -79,9 +79,9 @@ func (c *Conn) recognise(addr string, b []byte) *event.SetupError {
 	case len(b) >= 8 && binary.BigEndian.Uint32(b[4:8]) == 7 && b[0] == 0:
 		switch {
 		case c.Config.UsesTLS():
-			e.Reason, e.Fix = "this is a Kafka listener without TLS", "set security.protocol to PLAINTEXT or SASL_PLAINTEXT\nor use the port of a TLS listener"
+			e.Reason, e.Fix = "this is a Kafka listener without TLS", diagnosis.Say("set security.protocol to PLAINTEXT or SASL_PLAINTEXT\nor use the port of a TLS listener")
 		case !c.Config.UsesSASL():
-			e.Reason, e.Fix = "this Kafka listener requires SASL or belongs to a controller", "set security.protocol to SASL_PLAINTEXT\nor use a broker's port in bootstrap.servers"
+			e.Reason, e.Fix = "this Kafka listener requires SASL or belongs to a controller", diagnosis.Say("set security.protocol to SASL_PLAINTEXT\nor use a broker's port in bootstrap.servers")
 		default:
 			return nil
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -56,8 +56,8 @@ func (t *Topic) checkGroupProtocol(ctx context.Context) error {
 	}
 	client := t.Conn.Client().Client
 	unavailable := func(reason string) error {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "kafka.group.protocol", Reason: "the consumer protocol is unavailable: " + reason,
-			Fix: "set group.protocol: classic\nor run Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer in group.coordinator.rebalance.protocols"}
+		return diagnosis.Usage.New("kafka.group.protocol", "the consumer protocol is unavailable: "+reason).
+			Say("set group.protocol: classic\nor run Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer in group.coordinator.rebalance.protocols")
 	}
 	switch broker, err := brokerWithout(ctx, client, kmsg.ConsumerGroupHeartbeat, 1); {
 	case err != nil:
@@ -90,25 +90,25 @@ func (t *Topic) checkACLs(detail kadm.TopicDetail) error {
 // checkLayout checks the partitions and settings, since the topic may have been created by hand. It then records the id.
 func (t *Topic) checkLayout(ctx context.Context, detail kadm.TopicDetail) error {
 	if n := int32(len(detail.Partitions)); n != t.Lanes {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "topic " + t.Name,
-			Reason: fmt.Sprintf("has %d partitions, but relay.lanes is %d; the two must match", n, t.Lanes),
-			Fix:    fmt.Sprintf("set relay.lanes: %d\nor, to change the number of lanes, %s", n, HintReset)}
+		return diagnosis.Conflict.New("topic "+t.Name,
+			fmt.Sprintf("has %d partitions, but relay.lanes is %d; the two must match", n, t.Lanes)).
+			Say(fmt.Sprintf("set relay.lanes: %d\nor, to change the number of lanes, ", n)).Then(HintReset)
 	}
 	info, err := t.describe(ctx)
 	if err != nil {
 		return err
 	}
 	if reason, name, value := badSetting(info); name != "" {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "topic " + t.Name, Reason: reason,
-			Fix: fmt.Sprintf("set %s=%s on the topic\nor %s", name, value, HintReset)}
+		return diagnosis.Conflict.New("topic "+t.Name, reason).
+			Say("set " + name + "=" + value + " on the topic\nor ").Then(HintReset)
 	}
-	var findings []topics.Finding
+	var findings diagnosis.List
 	if info.ConfigErr != nil {
 		findings = append(findings, t.unchecked(info))
 	}
 	for _, f := range append(findings, t.Cache.Findings(asOrdinary(info))...) {
-		if _, logged := t.warned.LoadOrStore(f.Problem, true); !logged {
-			t.Conn.Log.Warn("control topic configuration problem", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
+		if _, logged := t.warned.LoadOrStore(f.Reason, true); !logged {
+			t.Conn.Log.Warn("control topic configuration problem", "topic", f.Topic, "problem", f.Reason, "advice", f.Fix)
 		}
 	}
 	t.setID(detail.ID)
@@ -116,12 +116,12 @@ func (t *Topic) checkLayout(ctx context.Context, detail kadm.TopicDetail) error 
 }
 
 // unchecked describes what a control topic whose settings are unknown can cost.
-func (t *Topic) unchecked(info *topics.Info) topics.Finding {
+func (t *Topic) unchecked(info *topics.Info) *diagnosis.Diagnosis {
 	f := t.Cache.Unread(info, "compaction is unchecked, and without it a stop that outlasts the topic's retention loses the log position or repeats events")
-	if f.Advice != "" {
-		f.Advice = "; or " + f.Advice
+	if f.Fix != nil {
+		f.Fix = diagnosis.Say("; or ").Then(f.Fix)
 	}
-	f.Advice = "make sure that it has cleanup.policy=compact" + f.Advice
+	f.Fix = diagnosis.Say("make sure that it has cleanup.policy=compact").Then(f.Fix)
 	return f
 }
 

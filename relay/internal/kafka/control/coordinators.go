@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -26,7 +26,7 @@ const (
 
 // CheckCoordinators explains a small cluster whose groups or transactions stay without a coordinator. It returns nil for any other
 // fault. The cause may also be a broker that is down, so a relay must keep waiting.
-func (t *Topic) CheckCoordinators(ctx context.Context) *event.SetupError {
+func (t *Topic) CheckCoordinators(ctx context.Context) *diagnosis.Diagnosis {
 	const offsets, transactions = "offsets.topic.replication.factor", "transaction.state.log.replication.factor"
 	ctx, cancel := context.WithTimeout(ctx, 4*coordinatorWait)
 	defer cancel()
@@ -35,10 +35,10 @@ func (t *Topic) CheckCoordinators(ctx context.Context) *event.SetupError {
 	if brokers == 0 || brokers >= internalReplicas {
 		return nil
 	}
-	explain := func(what, settings, otherwise string) *event.SetupError {
-		return &event.SetupError{Kind: event.SetupUnreachable, Thing: "Kafka",
-			Reason: fmt.Sprintf("the %s coordinator stays unavailable; by default it needs %d brokers, and the cluster has %d", what, internalReplicas, brokers),
-			Fix:    "unless a broker is down, set " + settings + " on the brokers, and restart them" + otherwise}
+	explain := func(what, settings, otherwise string) *diagnosis.Diagnosis {
+		return diagnosis.Unreachable.New("Kafka",
+			fmt.Sprintf("the %s coordinator stays unavailable; by default it needs %d brokers, and the cluster has %d", what, internalReplicas, brokers)).
+			Say("unless a broker is down, set " + settings + " on the brokers, and restart them" + otherwise)
 	}
 	forTransactions := fmt.Sprintf("%s=%d and transaction.state.log.min.isr=1", transactions, brokers)
 	switch {

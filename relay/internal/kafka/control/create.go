@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/kafka/owntopic"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -89,7 +89,7 @@ func (t *Topic) request(ctx context.Context, send creator, replication int16) (r
 			if result = results[t.Name]; err != nil || !owntopic.RefusesSettings(result.Err) {
 				return cmp.Or(err, result.Err)
 			}
-			t.Conn.Log.Info("control topic settings rejected", "topic", t.Name, "error", topics.CreationError(result).Error())
+			t.Conn.Log.Info("control topic settings rejected", "topic", t.Name, "error", topics.CreationError(result))
 		}
 		return result.Err
 	})
@@ -104,9 +104,9 @@ func (t *Topic) creationError(result kadm.CreateTopicResponse) error {
 	switch err := topics.CreationError(result); {
 	case err == nil, errors.Is(err, kerr.TopicAlreadyExists), kerr.IsRetriable(err):
 	case owntopic.RefusesSettings(err):
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "topic " + t.Name, Reason: "cannot be created: " + err.Error(), Err: err,
-			Fix: fmt.Sprintf("create it with %d partitions and cleanup.policy=compact\n"+
-				"or adapt outbox.name, relay.lanes or relay.create_topics.replication_factor to the cluster's policy", t.Lanes)}
+		return diagnosis.Usage.New("topic "+t.Name, "cannot be created: "+err.Error()).Wrap(err).
+			Say(fmt.Sprintf("create it with %d partitions and cleanup.policy=compact\n"+
+				"or adapt outbox.name, relay.lanes or relay.create_topics.replication_factor to the cluster's policy", t.Lanes))
 	default:
 		return t.Explain(err)
 	}
@@ -182,12 +182,12 @@ func (t *Topic) RepairSettings(ctx context.Context) error {
 // changeFailed explains a rejected change of the topic. Relays do not need these APIs or ACLs, so they are often missing.
 func (t *Topic) changeFailed(ctx context.Context, api kmsg.Key, operation, change string, err error) error {
 	if broker, _ := brokerWithout(ctx, t.Conn.Client().Client, api, 0); broker != "" {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "topic " + t.Name, Err: err,
-			Reason: "cannot be changed, because broker " + broker + " lacks " + api.Name(), Fix: change + " with the cluster's own tools, then repeat the command"}
+		return diagnosis.Usage.New("topic "+t.Name,
+			"cannot be changed, because broker "+broker+" lacks "+api.Name()).Wrap(err).Say(change + " with the cluster's own tools, then repeat the command")
 	}
 	if !conn.IsForbidden(err) {
 		return fmt.Errorf("change topic %s (%s): %w", t.Name, operation, err)
 	}
-	return &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + t.Name, Err: err,
-		Reason: fmt.Sprintf("%s lacks the %s ACL", t.Conn.Config.Principal(), operation), Fix: "grant it or use other credentials, then repeat the command"}
+	return diagnosis.Permission.New("topic "+t.Name,
+		fmt.Sprintf("%s lacks the %s ACL", t.Conn.Config.Principal(), operation)).Wrap(err).Say("grant it or use other credentials, then repeat the command")
 }

@@ -7,18 +7,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 )
 
 // HintReset is the remedy for a control topic or group that does not match the configuration.
-const HintReset = "stop all relays and run: postrider lanes reset"
+var HintReset = diagnosis.Say("stop all relays and run: ").Run("postrider lanes reset")
 
 var errNoResult = errors.New("no result from the broker")
 
 // GrantHint returns the command that adds the ACL which an error reports as missing, or "" for any other error.
-func (t *Topic) GrantHint(err error) string {
+func (t *Topic) GrantHint(err error) diagnosis.Text {
 	var grant string
 	switch {
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
@@ -28,14 +28,14 @@ func (t *Topic) GrantHint(err error) string {
 	case conn.IsForbidden(err):
 		grant = "--operation Read --operation Write --operation Create --operation DescribeConfigs --topic '{topic}'"
 	default:
-		return ""
+		return nil
 	}
-	return t.Conn.Hint("add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' "+grant, t.Name)
+	return t.Conn.Hint(diagnosis.Say("add the ACL: ").Run("kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' "+grant), t.Name)
 }
 
 // ExplainForbidden applies Explain to a missing ACL, and returns any other error as it is.
 func (t *Topic) ExplainForbidden(err error) error {
-	if conn.IsForbidden(err) && event.AsSetup(err) == nil {
+	if conn.IsForbidden(err) && diagnosis.As(err) == nil {
 		return t.Explain(err)
 	}
 	return err
@@ -44,19 +44,19 @@ func (t *Topic) ExplainForbidden(err error) error {
 // Unreadable describes progress that cannot be decoded. A relay never guesses at it, because that could repeat events.
 func Unreadable(lane int32, where string, err error) error {
 	if !errors.Is(err, progress.ErrNewer) {
-		return fmt.Errorf("lane %d, %s: %w; %s", lane, where, err, HintReset)
+		return &diagnosis.Diagnosis{Reason: fmt.Sprintf("lane %d, %s: %v", lane, where, err), Fix: HintReset, Err: err}
 	}
-	return &event.SetupError{Kind: event.SetupConflict, Thing: fmt.Sprintf("progress of lane %d", lane), Reason: err.Error(), Err: err,
-		Fix: "run that version until all events it sent are marked, or upgrade this relay to it\nif another program wrote to the control topic, " + HintReset}
+	return diagnosis.Conflict.New(fmt.Sprintf("progress of lane %d", lane), err.Error()).Wrap(err).
+		Say("run that version until all events it sent are marked, or upgrade this relay to it\nif another program wrote to the control topic, ").Then(HintReset)
 }
 
 // Explain describes a broker's error for an operator. If the result has no Fix, the error may be temporary.
-func (t *Topic) Explain(err error) *event.SetupError {
-	e := &event.SetupError{Kind: event.SetupUsage, Thing: "group " + t.Name, Reason: err.Error(), Err: err}
+func (t *Topic) Explain(err error) *diagnosis.Diagnosis {
+	e := diagnosis.Usage.New("group "+t.Name, err.Error()).Wrap(err)
 	who := t.Conn.Config.Principal()
 	switch {
 	case conn.IsForbidden(err):
-		e.Kind, e.Fix = event.SetupPermission, t.GrantHint(err)
+		e.Kind, e.Fix = diagnosis.Permission, t.GrantHint(err)
 		switch {
 		case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
 			e.Thing, e.Reason = "transactional ids "+t.Name+"/…", who+" is not authorized to use them"
@@ -66,21 +66,21 @@ func (t *Topic) Explain(err error) *event.SetupError {
 			e.Thing, e.Reason = "topic "+t.Name, who+" is not authorized to create, read or write the control topic"
 		}
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		e.Kind, e.Reason = event.SetupPermission, "authentication as "+strings.TrimPrefix(who, "User:")+" failed (SASL_AUTHENTICATION_FAILED)"
+		e.Kind, e.Reason = diagnosis.Permission, "authentication as "+strings.TrimPrefix(who, "User:")+" failed (SASL_AUTHENTICATION_FAILED)"
 	case errors.Is(err, kerr.FencedInstanceID):
-		e.Kind, e.Thing = event.SetupConflict, "kafka.group.instance.id "+t.Conn.Config.InstanceID
-		e.Reason, e.Fix = "another relay joined with the same id and replaced this one", "give each relay a unique id\nor run only one relay"
+		e.Kind, e.Thing = diagnosis.Conflict, "kafka.group.instance.id "+t.Conn.Config.InstanceID
+		e.Reason, e.Fix = "another relay joined with the same id and replaced this one", diagnosis.Say("give each relay a unique id\nor run only one relay")
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
-		e.Kind, e.Reason = event.SetupConflict, "its members use an unknown assignment protocol; they are not relays, or run a different version"
-		e.Fix = "list them: postrider lanes reset --dry-run\nif they are relays of this outbox, stop them; otherwise choose another outbox.name"
+		e.Kind, e.Reason = diagnosis.Conflict, "its members use an unknown assignment protocol; they are not relays, or run a different version"
+		e.Fix = diagnosis.Say("list them: ").Run("postrider lanes reset --dry-run").Say("\nif they are relays of this outbox, stop them; otherwise choose another outbox.name")
 	case errors.Is(err, kerr.GroupMaxSizeReached):
-		e.Kind, e.Reason, e.Fix = event.SetupConflict, "has reached the brokers' member limit (group.max.size)", "run fewer relays\nor raise group.max.size"
+		e.Kind, e.Reason, e.Fix = diagnosis.Conflict, "has reached the brokers' member limit (group.max.size)", diagnosis.Say("run fewer relays\nor raise group.max.size")
 	case errors.Is(err, kerr.InvalidSessionTimeout):
 		e.Thing, e.Reason = "relay.session_timeout", t.SessionTimeout.String()+" is outside the range the brokers allow"
-		e.Fix = "choose a value between group.min.session.timeout.ms (6s by default) and group.max.session.timeout.ms"
+		e.Fix = diagnosis.Say("choose a value between group.min.session.timeout.ms (6s by default) and group.max.session.timeout.ms")
 	case errors.Is(err, kerr.InvalidReplicationFactor):
 		e.Thing, e.Reason = "topic "+t.Name, "cannot be created: "+err.Error()
-		e.Fix = "set relay.create_topics (partitions and replication_factor) with no more replicas than brokers, for the relay or once for postrider lanes reset"
+		e.Fix = diagnosis.Say("set relay.create_topics (partitions and replication_factor) with no more replicas than brokers, for the relay or once for ").Run("postrider lanes reset")
 	}
 	return e
 }

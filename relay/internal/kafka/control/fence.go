@@ -49,7 +49,7 @@ func (t *Topic) FenceInBackground(ctx context.Context) {
 			if err == nil {
 				break
 			}
-			t.Conn.Log.Debug("cannot list the transactions of relays that left the group; retrying", "error", err.Error())
+			t.Conn.Log.Debug("cannot list the transactions of relays that left the group; retrying", "error", err)
 			task.Sleep(ctx, pause)
 		}
 	}

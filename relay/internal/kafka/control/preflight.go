@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -27,7 +28,7 @@ const (
 // Preflight runs the checks of a starting relay that change nothing. checkBinding is called once the topic has passed.
 func (t *Topic) Preflight(ctx context.Context, r *preflight.Report, names []string, checkBinding func(context.Context) error) {
 	if !r.Record("kafka.connection", t.Conn.Reach(ctx)) {
-		r.Skip("cannot connect to Kafka", "kafka.*")
+		r.Skip(diagnosis.Say("cannot connect to Kafka"), "kafka.*")
 		return
 	}
 	r.Record(topics.IDTopic, t.Cache.Preflight(ctx, r, names))
@@ -35,7 +36,7 @@ func (t *Topic) Preflight(ctx context.Context, r *preflight.Report, names []stri
 		t.preflightGroup(ctx, r, checkBinding)
 	}
 	if t.Conn.Brokers() == 1 {
-		r.Note(topics.IDReplication, "the cluster has one broker; losing it loses even acknowledged records")
+		r.Note(topics.IDReplication, diagnosis.Say("the cluster has one broker; losing it loses even acknowledged records"))
 	}
 }
 
@@ -48,7 +49,7 @@ func (t *Topic) preflightGroup(ctx context.Context, r *preflight.Report, checkBi
 	}
 	if missing := t.CheckCoordinators(ctx); missing != nil {
 		r.Add(idFeatures, missing.Reason, missing.Fix)
-		r.Skip("needs the coordinators", idControl)
+		r.Skip(diagnosis.Say("needs the coordinators"), idControl)
 		return
 	}
 	admin := t.Conn.Admin()
@@ -61,7 +62,7 @@ func (t *Topic) preflightGroup(ctx context.Context, r *preflight.Report, checkBi
 		if err := admin.FindTxnCoordinators(ctx, t.TransactionalID(OffsetsID)).Error(); !kerr.IsRetriable(err) {
 			record(topics.IDACL, err)
 		}
-		r.Skip("only a running relay can test the Write ACL on transactional ids and the brokers' transaction timeout", "kafka.transactions")
+		r.Skip(diagnosis.Say("only a running relay can test the Write ACL on transactional ids and the brokers' transaction timeout"), "kafka.transactions")
 	}
 	record(idFeatures, t.checkGroupProtocol(ctx))
 	record(topics.IDACL, t.checkGroupACL(ctx, admin))
@@ -71,11 +72,11 @@ func (t *Topic) preflightGroup(ctx context.Context, r *preflight.Report, checkBi
 	}
 	switch {
 	case errors.Is(err, ErrNotCreated):
-		r.Skip("topic "+t.Name+" does not exist yet; the first relay creates it", idControl)
+		r.Skip(diagnosis.Say("topic "+t.Name+" does not exist yet; the first relay creates it"), idControl)
 	case err != nil:
 		record(idControl, err)
 	case t.Table == "":
-		r.Skip("cannot verify that it belongs to this table, which could not be opened", idControl)
+		r.Skip(diagnosis.Say("cannot verify that it belongs to this table, which could not be opened"), idControl)
 	default:
 		record(idControl, checkBinding(ctx))
 	}
@@ -110,7 +111,7 @@ func (t *Topic) reportSettings(ctx context.Context, r *preflight.Report, detail 
 		return err
 	}
 	if info.ConfigErr != nil { // The relay works without DescribeConfigs.
-		r.Skip(t.unchecked(info).String(), idControl)
+		r.Skip(t.unchecked(info).Message(), idControl)
 	}
 	t.Cache.Report(r, asOrdinary(info), detail)
 	return nil
@@ -119,7 +120,7 @@ func (t *Topic) reportSettings(ctx context.Context, r *preflight.Report, detail 
 // preflightV1 reports brokers that would accept a request after its transaction has ended.
 func (t *Topic) preflightV1(ctx context.Context, r *preflight.Report, admin *kadm.Client) {
 	const setting = "transaction.partition.verification.enable"
-	r.Note(idFeatures, "exactly-once delivery uses transaction protocol v1")
+	r.Note(idFeatures, diagnosis.Say("exactly-once delivery uses transaction protocol v1"))
 	ctx, cancel := t.Conn.Step(ctx, 5*time.Second)
 	defer cancel()
 	var configs kadm.ResourceConfigs
@@ -134,10 +135,10 @@ func (t *Topic) preflightV1(ctx context.Context, r *preflight.Report, admin *kad
 			err = cmp.Or(err, broker.Err, fmt.Errorf("broker %s does not report it", broker.Name))
 		case strings.EqualFold(broker.Configs[i].MaybeValue(), "false"):
 			r.Add(idFeatures, "broker "+broker.Name+" has "+setting+"=false, so a delayed request may leave a transaction hanging",
-				"set "+setting+"=true on the brokers")
+				diagnosis.Say("set "+setting+"=true on the brokers"))
 		}
 	}
 	if err != nil {
-		r.Skip("cannot check "+setting+": "+err.Error(), idFeatures)
+		r.Skip(diagnosis.Say("cannot check "+setting+": ").Then(diagnosis.Message(err)), idFeatures)
 	}
 }

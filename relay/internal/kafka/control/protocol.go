@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // Protocol is a version of Kafka's transaction protocol, or empty until one is chosen.
@@ -99,8 +99,8 @@ func (t *Topic) checkV1(ctx context.Context, first *kmsg.ApiVersionsResponse) er
 
 	const upgrade, atLeastOnce = "use Apache Kafka 3.7 or later on all brokers\n", "or set relay.delivery: at-least-once"
 	if problem := missingAPI(brokers, fencingAPIs); problem != "" {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "relay.delivery",
-			Reason: "exactly-once is impossible on this cluster: " + problem, Fix: upgrade + atLeastOnce}
+		return diagnosis.Usage.New("relay.delivery",
+			"exactly-once is impossible on this cluster: "+problem).Say(upgrade + atLeastOnce)
 	}
 	problem := missingAPI(brokers, kafka37APIs)
 	if strings.HasPrefix(cluster.Cluster, "redpanda.") {
@@ -111,8 +111,8 @@ func (t *Topic) checkV1(ctx context.Context, first *kmsg.ApiVersionsResponse) er
 	case t.TransactionsV1:
 		t.Conn.Log.Warn("exactly-once is untested on this cluster", "reason", problem)
 	default:
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "relay.delivery", Reason: "exactly-once is untested on this cluster: " + problem,
-			Fix: upgrade + "or set relay.transaction_protocol: v1 to use it anyway; a delayed request may leave a transaction hanging\n" + atLeastOnce}
+		return diagnosis.Usage.New("relay.delivery", "exactly-once is untested on this cluster: "+problem).
+			Say(upgrade + "or set relay.transaction_protocol: v1 to use it anyway; a delayed request may leave a transaction hanging\n" + atLeastOnce)
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -40,7 +40,7 @@ func TestChooseProtocol_FollowsTheBrokersVersions(t *testing.T) {
 					require.NoError(t, err)
 				} else {
 					require.ErrorContains(t, err, want)
-					require.Equal(t, event.SetupUsage, event.AsSetup(err).Kind)
+					require.Equal(t, diagnosis.Usage, diagnosis.As(err).Kind)
 				}
 			}
 		})

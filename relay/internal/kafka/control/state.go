@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
@@ -55,8 +56,8 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 			state.Unreadable++
 		}
 		if byRelay && errors.Is(err, progress.ErrNewer) {
-			newer = &event.SetupError{Kind: event.SetupConflict, Thing: fmt.Sprintf("progress of lane %d", o.Lane), Reason: err.Error(), Err: err,
-				Fix: "reset the lanes with that version"}
+			newer = diagnosis.Conflict.New(fmt.Sprintf("progress of lane %d", o.Lane), err.Error()).Wrap(err).
+				Say("reset the lanes with that version")
 		}
 	}
 	for _, lane := range lanes {

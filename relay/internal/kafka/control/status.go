@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
@@ -85,7 +86,7 @@ func (t *Topic) missing(ctx context.Context) error {
 }
 
 // Status asks the cluster who owns which lane of an outbox. Without a control topic the error is a
-// *NoControlTopicError, and without a response a *event.SetupError. Unless request.timeout.ms is set, it gives up
+// *NoControlTopicError, and without a response a Diagnosis. Unless request.timeout.ms is set, it gives up
 // after 3 s without a response.
 func (t *Topic) Status(ctx context.Context) ([]LaneStatus, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -95,9 +96,9 @@ func (t *Topic) Status(ctx context.Context) ([]LaneStatus, error) {
 	}
 	lanes, err := t.status(ctx)
 	if err != nil && errors.Is(context.Cause(ctx), errSilent) {
-		if setup := event.AsSetup(err); setup == nil || conn.IsContext(setup.Err) {
-			return nil, &event.SetupError{Kind: event.SetupUnreachable, Thing: "Kafka at " + strings.Join(t.Conn.Config.Seeds, ","), Reason: errSilent.Error(),
-				Fix: "check the brokers and kafka.security.protocol\nto wait longer, set kafka.request.timeout.ms"}
+		if setup := diagnosis.As(err); setup == nil || conn.IsContext(setup.Err) {
+			return nil, diagnosis.Unreachable.New("Kafka at "+strings.Join(t.Conn.Config.Seeds, ","), errSilent.Error()).
+				Say("check the brokers and kafka.security.protocol\nto wait longer, set kafka.request.timeout.ms")
 		}
 	}
 	return lanes, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -61,9 +62,9 @@ func Describe(ctx context.Context, client kmsg.Requestor, names []string) (found
 func (s *Set) Grown(t Topic) bool { return s.KeyPartitions(t) < t.Partitions }
 
 // Growth describes a topic that has Grown, and says what to do.
-func (s *Set) Growth(t Topic) (problem, fix string) {
+func (s *Set) Growth(t Topic) (problem string, fix diagnosis.Text) {
 	return fmt.Sprintf("has %d partitions, but its keys stay in the first %d, so that they keep their order", t.Partitions, s.KeyPartitions(t)),
-		"to use them all, stop the relays, let the consumers catch up, and run postrider topics adopt " + t.Name
+		diagnosis.Say("to use them all, stop the relays, let the consumers catch up, and run ").Run("postrider topics adopt " + t.Name)
 }
 
 // Watch reports the topics that have grown, also while no event is published. It returns why the relay must stop, or nil
@@ -87,7 +88,7 @@ func (b *Book) Watch(ctx context.Context) error {
 			continue
 		}
 		if err := b.inTurn(ctx, b.survey); err != nil {
-			b.topic.Conn.Log.Debug("cannot check whether topics have grown", "error", err.Error())
+			b.topic.Conn.Log.Debug("cannot check whether topics have grown", "error", err)
 		}
 	}
 }

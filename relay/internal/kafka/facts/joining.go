@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
@@ -27,7 +28,7 @@ func Joining(other string) (problem, fix string) {
 
 func joinFailure(topic, other string) *event.Failure {
 	problem, fix := Joining(other)
-	return &event.Failure{Class: event.ClassUnavailable, Code: "TOPIC_OF_ANOTHER_OUTBOX", Text: "topic " + topic + ": " + problem, Hint: strings.ReplaceAll(fix, "\n", "; ")}
+	return &event.Failure{Class: event.ClassUnavailable, Code: "TOPIC_OF_ANOTHER_OUTBOX", Text: "topic " + topic + ": " + problem, Hint: diagnosis.Say(strings.ReplaceAll(fix, "\n", "; "))}
 }
 
 // refusedFor returns the outbox that an earlier check has found on a topic. That lasts, or publishing to any other topic

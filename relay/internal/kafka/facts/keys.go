@@ -90,7 +90,7 @@ func (b *Book) settle(ctx context.Context, found []*topics.Info) error {
 	if err := b.briefly(ctx, b.read); err != nil && !b.Optional {
 		return err
 	} else if err != nil {
-		b.topic.Conn.Log.Warn("the control topic is unavailable, so partition counts are kept in memory until it is back", "error", err.Error())
+		b.topic.Conn.Log.Warn("the control topic is unavailable, so partition counts are kept in memory until it is back", "error", err)
 		b.locked(func() { b.readAt = time.Now() })
 		b.refuseStaleRules() // by what it has read while it stood by
 	}

@@ -35,9 +35,10 @@ func (g *Group) waitsOut(err error) bool {
 	if !g.Joined() && !g.access.worked.Load() || !conn.IsForbidden(err) && !errors.Is(err, kerr.SaslAuthenticationFailed) {
 		return false
 	}
-	reason := g.topic.Explain(err).Error()
+	refusal := g.topic.Explain(err)
+	reason := refusal.Error()
 	if last := g.access.refusal.Swap(&reason); last == nil || *last != reason {
-		g.log.Warn("lost access to Kafka; waiting for it to be restored", "error", reason)
+		g.log.Warn("lost access to Kafka; waiting for it to be restored", "error", refusal)
 	}
 	return true
 }

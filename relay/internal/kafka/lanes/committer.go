@@ -73,7 +73,7 @@ func (c *committer) close() {
 func (c *committer) commitChanged(ctx context.Context, lanes []int32) {
 	if err := c.commit(ctx, lanes, nil); err != nil {
 		c.topic.NoticeError(err)
-		c.topic.Conn.Log.Debug("cannot commit lane positions", "error", err.Error())
+		c.topic.Conn.Log.Debug("cannot commit lane positions", "error", err)
 	}
 }
 

@@ -43,7 +43,7 @@ func controlDeleted(t *testing.T, p kafkatest.GroupEnv, remade bool) {
 						r.Marked()
 						n++
 					} else {
-						require.NotContains(t, r.Failure.Hint, "--partitions 12", "advice for topics of events")
+						require.NotContains(t, r.Failure.Hint.String(), "--partitions 12", "advice for topics of events")
 						require.NotEqual(t, event.ClassPermanent, r.Failure.Class)
 					}
 				}

@@ -87,14 +87,14 @@ func (s *sessionErrors) OnGroupManageError(err error) {
 	}
 	broker, ok := errors.AsType[*kerr.Error](err)
 	if !ok || broker.Retriable || slices.Contains(rejoinErrors, broker) {
-		g.log.Debug("restarting the group session", "error", err.Error())
+		g.log.Debug("restarting the group session", "error", err)
 		return
 	}
 	if g.waitsOut(broker) { // The client rejoins with backoff.
 		return
 	}
-	if refusal := g.topic.Explain(broker); refusal.Fix == "" && s.tolerate(time.Now()) {
-		g.log.Warn("the group coordinator rejected this relay; rejoining", "error", refusal.Error())
+	if refusal := g.topic.Explain(broker); refusal.Fix == nil && s.tolerate(time.Now()) {
+		g.log.Warn("the group coordinator rejected this relay; rejoining", "error", refusal)
 	} else {
 		g.fail(refusal)
 	}
@@ -142,7 +142,7 @@ func (g *Group) sendLeave(ctx context.Context, id string) {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group, req.MemberID, req.Members = g.topic.Name, id, append(req.Members, member)
 	if _, err := req.RequestWith(ctx, c.Client()); err != nil {
-		g.log.Debug("cannot notify the group that this relay is leaving", "error", err.Error())
+		g.log.Debug("cannot notify the group that this relay is leaving", "error", err)
 	}
 }
 
@@ -157,6 +157,6 @@ func (g *Group) announceReturn(ctx context.Context) {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.InstanceID, req.MemberEpoch = g.topic.Name, id, &c.Config.InstanceID, leavingStatic
 	if _, err := req.RequestWith(ctx, c.Client()); err != nil {
-		g.log.Debug("cannot notify the group of the shutdown", "error", err.Error())
+		g.log.Debug("cannot notify the group of the shutdown", "error", err)
 	}
 }

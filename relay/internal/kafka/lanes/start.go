@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -60,7 +60,7 @@ func (g *Group) prepare(ctx context.Context) error {
 		}
 		switch err = g.topic.ExplainForbidden(err); {
 		case g.waitsOut(err):
-		case err == nil || event.AsSetup(err) != nil:
+		case err == nil || diagnosis.As(err) != nil:
 			return err
 		default:
 			g.log.Warn("cannot check the control topic yet", "topic", g.topic.Name, "error", g.explainWait(ctx, err))
@@ -72,15 +72,15 @@ func (g *Group) prepare(ctx context.Context) error {
 }
 
 // explainWait returns the cause of a failed check. It also keeps a missing coordinator for Trouble.
-func (g *Group) explainWait(ctx context.Context, err error) string {
+func (g *Group) explainWait(ctx context.Context, err error) diagnosis.Text {
 	if errors.Is(err, kerr.CoordinatorNotAvailable) {
 		if missing := g.topic.CheckCoordinators(ctx); missing != nil {
 			g.access.noCoordinator.Store(new(missing.Error()))
-			return missing.Error()
+			return diagnosis.Message(missing)
 		}
 	}
 	g.access.noCoordinator.Store(nil)
-	return err.Error()
+	return diagnosis.Message(err)
 }
 
 func (g *Group) check(ctx context.Context, checkTopic func(context.Context) error) error {
@@ -103,9 +103,9 @@ func (g *Group) checkTransactions(ctx context.Context) error {
 	}
 	err := g.committer.reinitialize(ctx)
 	if errors.Is(err, kerr.InvalidTransactionTimeout) {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "relay.delivery", Err: err,
-			Reason: fmt.Sprintf("the transaction timeout of %s exceeds the brokers' transaction.max.timeout.ms", g.topic.Conn.Config.TransactionTimeout),
-			Fix:    "lower kafka.transaction.timeout.ms\nor raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once"}
+		return diagnosis.Usage.New("relay.delivery",
+			fmt.Sprintf("the transaction timeout of %s exceeds the brokers' transaction.max.timeout.ms", g.topic.Conn.Config.TransactionTimeout)).Wrap(err).
+			Say("lower kafka.transaction.timeout.ms\nor raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once")
 	}
 	return err
 }

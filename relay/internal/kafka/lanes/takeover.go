@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
@@ -96,7 +97,7 @@ func (t *takeover) attempt(ctx context.Context) (done bool) {
 		t.stepTimeout = firstStepTimeout
 		return ctx.Err() == nil
 	}
-	t.log.Warn("cannot take over lanes; retrying", "lanes", slices.DeleteFunc(lanes, t.Ownership.Owns), "error", err.Error())
+	t.log.Warn("cannot take over lanes; retrying", "lanes", slices.DeleteFunc(lanes, t.Ownership.Owns), "error", err)
 	t.topic.NoticeError(err)
 	t.standby.takeovers.Failed(attempts.Takeover)
 	if time.Since(began) >= t.stepTimeout { // The cluster may only be slow.
@@ -123,7 +124,7 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []event.Ta
 		return nil, nil, err
 	}
 	if err := t.guard.Facts.Inherit(ctx, offsets); err != nil {
-		if setup := event.AsSetup(err); setup != nil {
+		if setup := diagnosis.As(err); setup != nil {
 			t.fail(setup)
 		}
 		return nil, nil, err
@@ -159,7 +160,7 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []event.Ta
 		return nil, nil, err
 	}
 	if err := errors.Join(damaged...); err != nil {
-		if setup := event.AsSetup(err); setup != nil {
+		if setup := diagnosis.As(err); setup != nil {
 			t.fail(setup)
 		}
 		return nil, nil, err

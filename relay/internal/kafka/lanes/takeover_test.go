@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
@@ -360,8 +361,8 @@ func TestTakeover_RefusesProgressOfANewerRelease(t *testing.T) {
 			leaveUnmarked(t, seed, o, 1)
 			c.leave(t, seed)
 			setup := startGroup(t, seed, o, kafkatest.NewKeeper(t, kafkatest.NewOwners(), "b"), conn.Options{}).Refusal(t)
-			require.Equal(t, c.want+"; if another program wrote to the control topic, "+control.HintReset, setup.Error())
-			require.Equal(t, event.SetupConflict, setup.Kind)
+			require.Equal(t, c.want+"; if another program wrote to the control topic, "+control.HintReset.String(), setup.Error())
+			require.Equal(t, diagnosis.Conflict, setup.Kind)
 		})
 	}
 }

@@ -64,7 +64,7 @@ func (w *unmarkedWriter) run(ctx context.Context) {
 func (w *unmarkedWriter) trySave(ctx context.Context, lanes []int32) {
 	if err := w.save(ctx, lanes); err != nil && ctx.Err() == nil {
 		w.topic.NoticeError(err)
-		w.topic.Conn.Log.Warn("progress of unmarked rows could not be saved", "topic", w.topic.Name, "error", err.Error())
+		w.topic.Conn.Log.Warn("progress of unmarked rows could not be saved", "topic", w.topic.Name, "error", err)
 	}
 }
 

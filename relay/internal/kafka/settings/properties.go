@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
 	"github.com/postrider/postrider/relay/internal/text/secret"
 	"github.com/postrider/postrider/relay/internal/text/spelling"
@@ -53,22 +54,6 @@ type Config struct {
 // Secret is a password, key or token.
 type Secret = secret.Secret
 
-// Problem is a property that cannot be used as it stands.
-type Problem struct {
-	Property string // its name as given, or the name of the one that is missing
-	Reason   string // never holds the value of a secret
-	Fix      string // the next step; may be empty
-}
-
-// Error is one line: property, reason, next step.
-func (p Problem) Error() string {
-	s := p.Property + ": " + p.Reason
-	if p.Fix != "" {
-		s += "; " + p.Fix
-	}
-	return s
-}
-
 // Notice is a property that was accepted but has no effect or was adjusted, with the reason.
 type Notice struct {
 	Property string
@@ -81,13 +66,13 @@ func (n Notice) String() string { return n.Property + ": " + n.Text }
 // Parse reads the Java client's property names. It reports every problem at once, in the order of the
 // names; the Config is usable when there is none. Files that properties name (keys, certificates,
 // tokens) are read to check them.
-func Parse(props map[string]string) (Config, []Problem, []Notice) {
+func Parse(props map[string]string) (Config, diagnosis.List, []Notice) {
 	p := parser{given: props, cfg: defaultConfig()}
 	for _, name := range slices.Sorted(maps.Keys(props)) {
 		p.property(name, strings.TrimSpace(props[name]))
 	}
 	p.finish()
-	slices.SortStableFunc(p.problems, func(a, b Problem) int { return strings.Compare(a.Property, b.Property) })
+	slices.SortStableFunc(p.problems, func(a, b *diagnosis.Diagnosis) int { return strings.Compare(a.Thing, b.Thing) })
 	return p.cfg, p.problems, p.notices
 }
 
@@ -112,12 +97,12 @@ func defaultConfig() Config {
 type parser struct {
 	given    map[string]string
 	cfg      Config
-	problems []Problem
+	problems diagnosis.List
 	notices  []Notice
 }
 
 func (p *parser) problem(property, reason, fix string) {
-	p.problems = append(p.problems, Problem{Property: property, Reason: reason, Fix: fix})
+	p.problems = append(p.problems, &diagnosis.Diagnosis{Thing: property, Reason: reason, Fix: diagnosis.Say(fix)})
 }
 
 // property handles one name. Values of secrets reach nothing but the Config.

@@ -11,11 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
 // reasons joins problems as config shows them.
-func reasons(problems []Problem) string {
+func reasons(problems diagnosis.List) string {
 	texts := make([]string, len(problems))
 	for i, p := range problems {
 		texts[i] = p.Error()
@@ -23,10 +24,10 @@ func reasons(problems []Problem) string {
 	return strings.Join(texts, "\n")
 }
 
-func names(problems []Problem) []string {
+func names(problems diagnosis.List) []string {
 	out := make([]string, len(problems))
 	for i, p := range problems {
-		out[i] = p.Property
+		out[i] = p.Thing
 	}
 	return out
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/text/secret"
 )
 
@@ -106,14 +107,14 @@ func RegistryTLS(props map[string]string) (*tls.Config, error) {
 	}
 	t, problems := nestedTLS(options)
 	if len(problems) > 0 {
-		problems[0].Property = registryPrefix + problems[0].Property
+		problems[0].Thing = registryPrefix + problems[0].Thing
 		return nil, problems[0]
 	}
 	return t.config("")
 }
 
 // nestedTLS reads ssl.* options that are for another server than the brokers.
-func nestedTLS(options map[string]Secret) (*tlsSettings, []Problem) {
+func nestedTLS(options map[string]Secret) (*tlsSettings, diagnosis.List) {
 	inner := parser{cfg: defaultConfig()}
 	inner.cfg.Protocol = "SSL"
 	for _, name := range slices.Sorted(maps.Keys(options)) {

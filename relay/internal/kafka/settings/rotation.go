@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"maps"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/text/reload"
 )
 
@@ -48,7 +49,7 @@ func (r rotated) next(read func() (map[string]string, error), logins *Logins, lo
 	case len(problems) > 0:
 		return r, problems[0]
 	case next.Protocol != r.config.Protocol || next.Mechanism != r.config.Mechanism:
-		return r, Problem{Property: "security.protocol or sasl.mechanism", Reason: "has changed", Fix: "restart to apply it"}
+		return r, &diagnosis.Diagnosis{Thing: "security.protocol or sasl.mechanism", Reason: "has changed", Fix: diagnosis.Say("restart to apply it")}
 	case r.properties != nil:
 		log.Info("Kafka credentials reloaded")
 	}

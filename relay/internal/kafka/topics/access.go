@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 )
 
@@ -54,8 +54,8 @@ func CheckWrite(ctx context.Context, c *conn.Conn, configured, recent []string) 
 	defer cancel()
 	allowed, denied, err := access(ctx, c.Client(), kadm.OpWrite, slices.Concat(configured, recent))
 	refuse := func(topic, detail string) error {
-		return &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + topic,
-			Reason: c.Config.Principal() + " is not authorized to write" + detail, Fix: c.Hint(conn.HintTopicACL, topic)}
+		return diagnosis.Permission.New("topic "+topic,
+			c.Config.Principal()+" is not authorized to write"+detail).Then(c.Hint(conn.HintTopicACL, topic))
 	}
 	for _, topic := range denied {
 		if slices.Contains(configured, topic) {

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 )
 
@@ -31,6 +32,6 @@ func (c *Cache) warnIfBackdated(t *Info, at time.Time) {
 		b.topics[t.Name] = true
 		c.conn.Log.Warn("a record's timestamp is near or past the topic's retention; Kafka may delete it before it is read",
 			"topic", t.Name, "retention.ms", t.retention.Milliseconds(), "age", age.Round(time.Second).String(),
-			"hint", "raise the topic's retention.ms or unset record.timestamp, then run postrider verify --repair")
+			"hint", diagnosis.Say("raise the topic's retention.ms or unset record.timestamp, then run ").Run("postrider verify --repair"))
 	}
 }

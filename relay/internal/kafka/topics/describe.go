@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
@@ -188,7 +189,7 @@ func (c *Cache) awaitCreated(ctx context.Context, found map[string]*Info, waitin
 		for name, t := range fresh {
 			if t.Failure != nil && t.Failure.Code == kerr.UnknownTopicOrPartition.Message { // this broker's metadata lags
 				t.Failure = c.topicFailure(name, kerr.LeaderNotAvailable)
-				t.Failure.Text, t.Failure.Hint = "topic "+name+": was just created and is not ready yet", conn.HintCreating
+				t.Failure.Text, t.Failure.Hint = "topic "+name+": was just created and is not ready yet", diagnosis.Say(conn.HintCreating)
 			}
 			found[name] = t
 		}

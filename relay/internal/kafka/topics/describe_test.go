@@ -31,7 +31,7 @@ func TestCache_CreatedTopicIsNotReportedMissing(t *testing.T) {
 	require.Contains(t, found, "orders")
 	require.Contains(t, found["orders"].Failure.Text, "not ready yet")
 	require.Zero(t, found["orders"].Failure.Grace)
-	require.NotContains(t, c.Failure("orders", kerr.UnknownTopicOrPartition).Hint, "set relay.create_topics")
+	require.NotContains(t, c.Failure("orders", kerr.UnknownTopicOrPartition).Hint.String(), "set relay.create_topics")
 }
 
 func TestCache_OneTopicWithoutDescribeConfigsHidesNoOthersSettings(t *testing.T) {

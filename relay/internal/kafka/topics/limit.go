@@ -5,37 +5,38 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 )
 
-const hintRaise = "raise the limit: kafka-configs.sh --bootstrap-server {servers} --alter --entity-type topics --entity-name '{topic}' --add-config max.message.bytes={size}, then run postrider events retry EVENT_ID; or retry with --to-topic NAME, for a topic that takes larger records"
+var hintRaise = diagnosis.Say("raise the limit: ").Run("kafka-configs.sh --bootstrap-server {servers} --alter --entity-type topics --entity-name '{topic}' --add").Say("-config max.message.bytes={size}, then run ").Run("postrider events retry EVENT_ID").Say("; or ").Run("retry with --to-topic NAME").Say(", for a topic that takes larger records")
 
 // Limit is the smaller of the topic's and the client's limit on a record.
 type Limit struct {
 	Bytes int
 
-	owner, property, hint string
+	owner, property string
+	hint            diagnosis.Text
 }
 
 // Limit returns the limit for a topic's records.
 func (c *Cache) Limit(t *Info) Limit {
 	if own := c.conn.Config.MaxRequestSize; own > 0 && own < t.MaxBytes {
-		return Limit{own, "client limit", "max.request.size", "raise kafka.max.request.size, restart the relays, then run postrider events retry EVENT_ID"}
+		return Limit{own, "client limit", "max.request.size", diagnosis.Say("raise kafka.max.request.size, restart the relays, then run ").Run("postrider events retry EVENT_ID")}
 	}
 	if t.MaxBytes > recordsize.Max {
-		return Limit{recordsize.Max, "client limit", "100 MiB per request", "make the event smaller"}
+		return Limit{recordsize.Max, "client limit", "100 MiB per request", diagnosis.Say("make the event smaller")}
 	}
 	return Limit{t.MaxBytes, "topic limit", "max.message.bytes", c.conn.Hint(hintRaise, t.Name)}
 }
 
 func (l Limit) exceeded(topic string, size int) *event.Failure {
 	return &event.Failure{
-		Class: event.ClassPermanent, Code: kerr.MessageTooLarge.Message, Hint: strings.Replace(l.hint, "{size}", strconv.Itoa((size>>20+1)<<20+1024), 1),
+		Class: event.ClassPermanent, Code: kerr.MessageTooLarge.Message, Hint: l.hint.Replace("{size}", strconv.Itoa((size>>20+1)<<20+1024)),
 		Text: fmt.Sprintf("topic %s: record is %d bytes, %s %d (%s)", topic, size, l.owner, l.Bytes, l.property),
 	}
 }

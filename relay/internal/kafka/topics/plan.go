@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
@@ -111,7 +112,7 @@ func (p *Planner) place(ctx context.Context, plan *Plan, r *event.Record) (int32
 	switch {
 	case r.Key == nil && plan.Info.compacted():
 		return 0, &event.Failure{Class: event.ClassPermanent, Code: kerr.InvalidRecord.Message,
-			Text: "topic " + r.Topic + ": the record has no key, and the topic is compacted (cleanup.policy)", Hint: "give the event a key, or route it to another topic"}
+			Text: "topic " + r.Topic + ": the record has no key, and the topic is compacted (cleanup.policy)", Hint: diagnosis.Say("give the event a key, or route it to another topic")}
 	case r.Partition != nil:
 		n := *r.Partition
 		if n >= plan.Info.Partitions {
@@ -120,7 +121,7 @@ func (p *Planner) place(ctx context.Context, plan *Plan, r *event.Record) (int32
 		if count := plan.Info.Partitions; n < 0 || n >= count {
 			return 0, &event.Failure{Class: event.ClassPermanent, Code: conn.CodePartitionOutOfRange,
 				Text: fmt.Sprintf("topic %s: partition %d does not exist, the topic has %d (0 to %d)", r.Topic, n, count, count-1),
-				Hint: "correct the route's partition, or add partitions; then run postrider events retry EVENT_ID"}
+				Hint: diagnosis.Say("correct the route's partition, or add partitions; then run ").Run("postrider events retry EVENT_ID")}
 		}
 		return n, p.failIfBusy(plan, n)
 	case r.Key != nil:

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/settings"
@@ -29,7 +30,7 @@ func (c *Cache) Preflight(ctx context.Context, r *preflight.Report, topics []str
 	var names []string
 	for _, name := range topics {
 		if why := settings.NameProblem(name); why != "" {
-			r.Add(IDTopic, fmt.Sprintf("topic %.249q: %s", name, why), conn.HintName)
+			r.Add(IDTopic, fmt.Sprintf("topic %.249q: %s", name, why), diagnosis.Say(conn.HintName))
 		} else {
 			names = append(names, name)
 		}
@@ -60,10 +61,10 @@ func (c *Cache) Preflight(ctx context.Context, r *preflight.Report, topics []str
 		case t.Failure.Code == kerr.TopicAuthorizationFailed.Message:
 			denied("describe it")
 		case t.Failure.Code == kerr.UnknownTopicOrPartition.Message && create != (conn.CreateTopics{}):
-			r.Skip("the relay has yet to create topic "+name, IDTopic)
+			r.Skip(diagnosis.Say("the relay has yet to create topic "+name), IDTopic)
 			if want, have := int32(create.ReplicationFactor), c.conn.Brokers(); want > have {
 				r.Add(IDReplication, fmt.Sprintf("new topics need %d brokers, but the cluster has %d", want, have),
-					fmt.Sprint("set relay.create_topics.replication_factor: ", have))
+					diagnosis.Say(fmt.Sprint("set relay.create_topics.replication_factor: ", have)))
 			}
 		default:
 			c.Report(r, t, kadm.TopicDetail{})
@@ -85,23 +86,23 @@ func (c *Cache) Detail(ctx context.Context, name string) (kadm.TopicDetail, erro
 
 // Report adds the problems of one topic to a report.
 func (c *Cache) Report(r *preflight.Report, t *Info, detail kadm.TopicDetail) {
-	c.inspect(t, func(id string, f Finding) {
-		switch {
+	for _, f := range c.Findings(t) {
+		switch id := f.ID; {
 		case id == idCompacted:
-			r.Note(id, f.String())
+			r.Note(id, f.Message())
 		case id == IDACL: // The relay works without DescribeConfigs.
-			r.Skip(f.String(), idSize)
+			r.Skip(f.Message(), idSize)
 		case id == idSize && t.ConfigErr != nil: // The limit is only assumed.
 		case t.Failure != nil:
-			r.AddTopic(id, f.Topic, f.Problem, advice.HintFix(t.Failure.Hint))
+			r.AddTopic(id, f.Topic, f.Reason, advice.HintFix(t.Failure.Hint))
 		default:
-			r.AddTopic(id, f.Topic, f.Problem, f.Advice)
+			r.AddTopic(id, f.Topic, f.Reason, f.Fix)
 		}
-	})
+	}
 	for _, p := range detail.Partitions.Sorted() {
 		if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
 			r.Add(IDReplication, fmt.Sprintf("topic %s: partition %d has leader %d and replicas %v, of which %v are in sync", t.Name, p.Partition, p.Leader, p.Replicas, p.ISR),
-				"restore the missing brokers, or wait for them to catch up")
+				diagnosis.Say("restore the missing brokers, or wait for them to catch up"))
 			break
 		}
 	}

@@ -45,7 +45,7 @@ func (x *transaction) commit(ctx context.Context) (outcome, error) {
 // resolve repeats checkCommitted until it has an answer or ctx ends. This sender is paused meanwhile.
 func (x *transaction) resolve(ctx context.Context, cause error) (succeeded, known bool) {
 	log := x.conn.Log
-	log.Info("transaction commit outcome unknown; checking", "transactional_id", x.id, "error", cause.Error())
+	log.Info("transaction commit outcome unknown; checking", "transactional_id", x.id, "error", cause)
 	warnAt := time.Now().Add(5 * x.conn.Options.ResponseTimeout)
 	for try := 1; ctx.Err() == nil; try++ {
 		succeeded, err := x.checkCommitted(ctx)
@@ -55,7 +55,7 @@ func (x *transaction) resolve(ctx context.Context, cause error) (succeeded, know
 		}
 		if time.Now().After(warnAt) {
 			log.Warn("cannot determine whether a transaction was committed; its flow is paused until the outcome is known", "transactional_id", x.id,
-				"error", err.Error(), "hint", x.failure(err).Hint)
+				"error", err, "hint", x.failure(err).Hint)
 			warnAt = time.Now().Add(time.Minute)
 		}
 		task.Sleep(ctx, x.conn.Config.Backoff(try))
@@ -132,7 +132,7 @@ func (x *transaction) abort(ctx context.Context) {
 	ctx, cancel := x.step(ctx)
 	defer cancel()
 	if err := x.end(ctx, kgo.TryAbort); err != nil {
-		x.conn.Log.Debug("cannot abort a transaction; starting a new one", "transactional_id", x.id, "error", err.Error())
+		x.conn.Log.Debug("cannot abort a transaction; starting a new one", "transactional_id", x.id, "error", err)
 		x.slot.close()
 		x.abortInBackground(x.id)
 	}

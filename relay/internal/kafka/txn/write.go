@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
@@ -214,11 +215,11 @@ func (p *Producer) failure(err error) *event.Failure {
 	switch {
 	case conn.IsTopicGone(err):
 		f.Class, f.Grace = event.ClassUnavailable, 0
-		f.Hint = "the control topic was deleted; the relays automatically recreate it with one partition per lane and reassign the lanes"
+		f.Hint = diagnosis.Say("the control topic was deleted; the relays automatically recreate it with one partition per lane and reassign the lanes")
 	case conn.IsForbidden(err):
 		f.Class, f.Hint = event.ClassRelay, p.control.GrantHint(err)
 	case errors.Is(err, errRebalancing):
-		f.Class, f.Hint = event.ClassUnavailable, "the lanes are reassigned automatically"
+		f.Class, f.Hint = event.ClassUnavailable, diagnosis.Say("the lanes are reassigned automatically")
 	case f.Class == event.ClassPermanent, f.Class == event.ClassRetriable:
 		f.Class, f.Grace = event.ClassUnavailable, 0
 	}

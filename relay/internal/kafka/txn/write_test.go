@@ -173,7 +173,7 @@ func TestWrite_ReportsAMissingACLWithoutRetrying(t *testing.T) {
 			f := kafkatest.SendNow(t, s, kafkatest.Row("t", "k", "v", 0))[0].Failure
 			require.Equal(t, event.ClassRelay, f.Class)
 			require.Equal(t, c.err.Message, f.Code)
-			require.Contains(t, f.Hint, c.hint)
+			require.Contains(t, f.Hint.String(), c.hint)
 			fault.Remove()
 			kafkatest.Mark(kafkatest.RequireAcked(t, kafkatest.SendNow(t, s, kafkatest.Row("t", "k", "0", 0))))
 			kafkatest.RequireCommittedInOrder(t, seed, "t", 1, 1)

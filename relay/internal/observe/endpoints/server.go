@@ -18,7 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 )
 
@@ -62,7 +62,7 @@ func Listen(ctx context.Context, addr string, o Options) (*Server, error) {
 		ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug)}
 	go func() {
 		if err := s.http.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			s.Log.Error("HTTP server failed", "error", err.Error())
+			s.Log.Error("HTTP server failed", "error", err)
 		}
 	}()
 	return s, nil
@@ -85,14 +85,14 @@ func (s *Server) route() {
 }
 
 func listenError(addr string, err error) error {
-	e := &event.SetupError{Kind: event.SetupConflict, Thing: "http.listen " + addr, Reason: err.Error(), Err: err,
-		Fix: "choose a free port with --set http.listen=127.0.0.1:8081, or disable HTTP with --set http.listen=off"}
+	e := diagnosis.Conflict.New("http.listen "+addr, err.Error()).Wrap(err).
+		Say("choose a free port with --set http.listen=127.0.0.1:8081, or disable HTTP with --set http.listen=off")
 	var noHost *net.DNSError
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		e.Kind, e.Fix = event.SetupPermission, "use port 1024 or higher"
+		e.Kind, e.Fix = diagnosis.Permission, diagnosis.Say("use port 1024 or higher")
 	case errors.Is(err, syscall.EADDRNOTAVAIL), errors.As(err, &noHost):
-		e.Kind, e.Fix = event.SetupUsage, "use a local address such as 127.0.0.1:8080, or :8080 for all interfaces"
+		e.Kind, e.Fix = diagnosis.Usage, diagnosis.Say("use a local address such as 127.0.0.1:8080, or :8080 for all interfaces")
 	}
 	return e
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -62,7 +63,7 @@ func (h *Failures) Explain(ctx context.Context, outbox string) error {
 		return nil
 	}
 	cause := context.Cause(ctx)
-	return &event.SetupError{Thing: "stopped before the outbox was drained", Err: cause,
+	return &diagnosis.Diagnosis{Thing: "stopped before the outbox was drained", Err: cause,
 		Reason: fmt.Sprintf("%v; cannot publish: %s", cause, held.failure.Text),
 		Fix:    advice.Invocation{Outbox: outbox, EventID: held.eventID, NoErrors: h.NoErrors}.Complete(advice.HintFix(held.failure.Hint))}
 }

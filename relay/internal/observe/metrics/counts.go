@@ -152,7 +152,7 @@ func (c *cachedCounts) get() (event.Counts, bool) {
 	defer cancel()
 	n, err := c.counter.Counts(ctx, countBound)
 	if err != nil && !errors.Is(err, context.Canceled) {
-		c.log.Warn("cannot count the backlog for metrics", "error", err.Error())
+		c.log.Warn("cannot count the backlog for metrics", "error", err)
 	}
 	c.last, c.lastOK, c.at = n, err == nil, time.Now()
 	return c.last, c.lastOK

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/observe/endpoints"
@@ -144,16 +145,16 @@ func TestServer_AddressInUse(t *testing.T) {
 	t.Parallel()
 	s := listen(t)
 	_, err := endpoints.Listen(t.Context(), s.Addr, s.Options)
-	setup := event.AsSetup(err)
+	setup := diagnosis.As(err)
 	require.NotNil(t, setup)
-	require.Equal(t, event.SetupConflict, setup.Kind)
+	require.Equal(t, diagnosis.Conflict, setup.Kind)
 	require.Contains(t, setup.Error(), s.Addr)
 
 	_, err = endpoints.Listen(t.Context(), "192.0.2.1:8080", s.Options)
-	setup = event.AsSetup(err)
+	setup = diagnosis.As(err)
 	require.NotNil(t, setup)
-	require.Equal(t, event.SetupUsage, setup.Kind, "an address of another machine is nobody's conflict")
-	require.Contains(t, setup.Fix, "a local address")
+	require.Equal(t, diagnosis.Usage, setup.Kind, "an address of another machine is nobody's conflict")
+	require.Contains(t, setup.Fix.String(), "a local address")
 }
 
 // TestServer_Status is the document that postrider status asks for.

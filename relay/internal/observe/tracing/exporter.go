@@ -83,7 +83,7 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 		err = failed.Err
 	}
 	if err != nil && !e.failing {
-		e.log.Warn("cannot export spans; dropping them until the collector recovers", "collector", e.url.Host, "error", err.Error(),
+		e.log.Warn("cannot export spans; dropping them until the collector recovers", "collector", e.url.Host, "error", err,
 			"hint", "check that the endpoint accepts OTLP/HTTP, usually on port 4318; event delivery is not affected")
 	} else if err == nil && e.failing {
 		e.log.Info("exporting spans again", "collector", e.url.Host)

@@ -11,5 +11,5 @@ import (
 func SetGlobalLog(log *slog.Logger) {
 	// This logger gets the exporter's complaints about variables. Start checks those that apply, and the rest are overridden.
 	otel.SetLogger(logr.Discard())
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("OpenTelemetry reported an error", "error", err.Error()) }))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("OpenTelemetry reported an error", "error", err) }))
 }

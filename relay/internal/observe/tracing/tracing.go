@@ -41,7 +41,7 @@ type Tracer struct {
 func Start(ctx context.Context, o Options) *Tracer {
 	e, err := newExporter(ctx, o)
 	if err != nil {
-		o.Logger.Warn("tracing is off", "error", err.Error())
+		o.Logger.Warn("tracing is off", "error", err)
 	}
 	if e == nil {
 		return nil

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -34,8 +34,8 @@ func (a *archives) of(cfg *store.Target, table *sqlstore.Admin) (own []archive.F
 			continue
 		}
 		if other, taken := a.owners[file.Path]; taken && other != cfg.Outbox.Name {
-			return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "archive " + file.Path, Reason: "could also be that of outbox " + other,
-				Fix: "keep each outbox's files in a directory that is named like the last part of its retention.archive_dir, and make those differ"}
+			return nil, diagnosis.Conflict.New("archive "+file.Path, "could also be that of outbox "+other).
+				Say("keep each outbox's files in a directory that is named like the last part of its retention.archive_dir, and make those differ")
 		}
 		own, a.owners[file.Path] = append(own, file), cfg.Outbox.Name
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // maxListed bounds the lines of Plan.Missing.
@@ -106,12 +106,12 @@ func (p *Plan) refusal() error {
 	}
 	switch {
 	case len(p.Gaps) == 0 && len(p.LeftAlone) > 0:
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "history", Reason: "has no event of " + strings.Join(p.LeftAlone, " or "),
-			Fix: "use the configuration of the outbox that publishes there\n" + sources}
+		return diagnosis.Conflict.New("history", "has no event of "+strings.Join(p.LeftAlone, " or ")).
+			Say("use the configuration of the outbox that publishes there\n" + sources)
 	case len(p.Missing) > 0 && !p.job.AllowIncomplete:
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "history", Reason: "is incomplete: " + strings.Join(p.Missing, "; "),
-			Fix: sources + "\nif other outboxes of the configuration publish to the topic, add --all-outboxes\n" +
-				"if those were aborted records or erased events, or the group can do without them, add --allow-incomplete"}
+		return diagnosis.Conflict.New("history", "is incomplete: "+strings.Join(p.Missing, "; ")).
+			Say(sources + "\nif other outboxes of the configuration publish to the topic, add --all-outboxes\n" +
+				"if those were aborted records or erased events, or the group can do without them, add --allow-incomplete")
 	}
 	return nil
 }

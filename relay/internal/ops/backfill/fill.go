@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
@@ -217,14 +217,14 @@ func (f *filler) count(b *batch, states []inboxtable.State) {
 }
 
 func (f *filler) lost(e *entry) error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + f.job.Inbox.Name,
-		Reason: fmt.Sprintf("has read events of the type %q without keeping them, such as %s, so later events of their keys may have gone first", e.Identity.Type, e.Identity.ID),
-		Fix: "if its database was restored or has failed over, and the order matters, rebuild the group; see docs/operate/recipes.md#rebuilding-a-projection\n" +
-			"otherwise, as after a change of its handlers, run the command again"}
+	return diagnosis.Conflict.New("group "+f.job.Inbox.Name,
+		fmt.Sprintf("has read events of the type %q without keeping them, such as %s, so later events of their keys may have gone first", e.Identity.Type, e.Identity.ID)).
+		Say("if its database was restored or has failed over, and the order matters, rebuild the group; see docs/operate/recipes.md#rebuilding-a-projection\n" +
+			"otherwise, as after a change of its handlers, run the command again")
 }
 
 func (f *filler) otherDatabase() error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + f.job.Inbox.Name,
-		Reason: "has read the events, but none of its consumers keeps positions in this database",
-		Fix:    "check the URL in --inbox\nonly Postrider's own consumers wait for a backfill, and only if they do not continue on loss"}
+	return diagnosis.Conflict.New("group "+f.job.Inbox.Name,
+		"has read the events, but none of its consumers keeps positions in this database").
+		Say("check the URL in --inbox\nonly Postrider's own consumers wait for a backfill, and only if they do not continue on loss")
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/extsort"
@@ -101,9 +102,9 @@ func (h *history) readOutbox(ctx context.Context, cfg *store.Target, files *arch
 	if slices.Contains(h.job.Others, cfg) || !hasReceipts && len(h.job.Outboxes) > 1 {
 		return h.noteUnread(ctx, cfg, outbox)
 	} else if !hasReceipts {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + rows.Name, Reason: "keeps no receipts, so nothing tells which of its events are in a gap",
-			Fix: "a backfill needs rows that are marked as sent, with outbox.columns.kafka_partition and kafka_offset\n" +
-				"without those, see docs/runbook.md#when-a-consumers-offset-is-lost"}
+		return diagnosis.Usage.New("table "+rows.Name, "keeps no receipts, so nothing tells which of its events are in a gap").
+			Say("a backfill needs rows that are marked as sent, with outbox.columns.kafka_partition and kafka_offset\n" +
+				"without those, see docs/runbook.md#when-a-consumers-offset-is-lost")
 	}
 	own, err := files.of(cfg, rows)
 	if err != nil || len(h.windows) == 0 {
@@ -197,7 +198,7 @@ func (h *history) add(s *source, row *event.EventRow) error {
 	replayed := event.Replayed(&row.Event)
 	if replayed || w.inGap(offset) {
 		built, err := s.build(row, to)
-		if event.AsSetup(err) != nil {
+		if diagnosis.As(err) != nil {
 			return err
 		} else if err == nil {
 			e = built

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/replaytime"
 	"github.com/postrider/postrider/internal/kafka/copytopic"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -50,14 +51,14 @@ func (b *builder) keepsItsPlace(row *event.EventRow) bool {
 	return sqlstore.KindOfSent(b.rule, row, true) == schedule.Ordinary
 }
 
-// build applies the field rules, so that no temporary file has what they protect. A *event.SetupError is not the row's fault.
+// build applies the field rules, so that no temporary file has what they protect. A Diagnosis is not the row's fault.
 func (b *builder) build(row *event.EventRow, to record.Destination) (*entry, error) {
 	if row.Malformed != nil {
 		return nil, row.Malformed
 	}
 	encoded, failure := b.encoder.Encode(&row.Event, to)
 	if failure != nil && failure.Class == event.ClassUnavailable {
-		return nil, &event.SetupError{Kind: event.SetupUnreachable, Thing: "schema_registry.url", Reason: failure.Text, Fix: failure.Hint}
+		return nil, diagnosis.Unreachable.New("schema_registry.url", failure.Text).Then(failure.Hint)
 	} else if failure != nil {
 		return nil, errors.New(failure.Text)
 	}

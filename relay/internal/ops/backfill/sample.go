@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops/inboxtable"
 )
@@ -110,7 +110,7 @@ func requireInLogs(ctx context.Context, client *kgo.Client, highest map[place]in
 }
 
 func earlierTopic(at place, evidence string) error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: fmt.Sprintf("topic %s, partition %d", at.topic, at.partition),
-		Reason: "the history has receipts of an earlier topic with this name, or of another cluster: " + evidence,
-		Fix:    "check kafka.bootstrap.servers, and leave out the archives from before the topic was created\nif the table has such rows, see docs/runbook.md#when-a-consumers-offset-is-lost"}
+	return diagnosis.Conflict.New(fmt.Sprintf("topic %s, partition %d", at.topic, at.partition),
+		"the history has receipts of an earlier topic with this name, or of another cluster: "+evidence).
+		Say("check kafka.bootstrap.servers, and leave out the archives from before the topic was created\nif the table has such rows, see docs/runbook.md#when-a-consumers-offset-is-lost")
 }

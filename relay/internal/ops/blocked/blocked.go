@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -96,11 +96,11 @@ type Group struct {
 }
 
 // ErrNoTable means that the database has no readable inbox_parked.
-var ErrNoTable = &event.SetupError{Kind: event.SetupNotFound, Thing: "table inbox_parked", Reason: "is missing or unreadable",
-	Fix: "set database.url to the consumer's database, with a user who has SELECT and DELETE on it\n" + OtherClients}
+var ErrNoTable = diagnosis.NotFound.New("table inbox_parked", "is missing or unreadable").
+	Say("set database.url to the consumer's database, with a user who has SELECT and DELETE on it\n").Then(OtherClients)
 
 // OtherClients is the remedy for an operator who looks for another client's dead letters among the blocked keys.
-const OtherClients = "only Postrider's own consumers park keys; for another client, or under the policy skip, see postrider deadletters list --group GROUP"
+var OtherClients = diagnosis.Say("only Postrider's own consumers park keys; for another client, or under the policy skip, see ").Run("postrider deadletters list --group GROUP")
 
 type place struct{ topic, key string }
 
@@ -184,8 +184,8 @@ func describe(at place, events []Event) Key {
 }
 
 func tooMany() error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "blocked keys", Reason: fmt.Sprintf("more than %d events are set aside", maxEvents),
-		Fix: "select one key, or replay some with postrider deadletters replay --group GROUP --key KEY"}
+	return diagnosis.Conflict.New("blocked keys", fmt.Sprintf("more than %d events are set aside", maxEvents)).
+		Say("select one key, or replay some with ").Run("postrider deadletters replay --group GROUP --key KEY")
 }
 
 // selects accepts a key as it is, or as a listing shows it.

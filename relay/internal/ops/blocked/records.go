@@ -18,8 +18,8 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/kafka/copytopic"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
@@ -76,8 +76,8 @@ func (g *Group) chooseTopic(committed kadm.OffsetResponses) error {
 	g.DeadTopic = cmp.Or(g.DeadTopic, ops.ConsumerGroup{Name: g.Name, Offsets: committed}.DeadLetterTopic())
 	switch {
 	case len(announced) > 0 && !slices.Contains(announced, g.DeadTopic):
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "topic " + g.DeadTopic, Reason: "is not the dead-letter topic of group " + g.Name,
-			Fix: "omit --topic to use " + announced[0]}
+		return diagnosis.Usage.New("topic "+g.DeadTopic, "is not the dead-letter topic of group "+g.Name).
+			Say("omit --topic to use " + announced[0])
 	case len(announced) > 1:
 		g.Caveat = fmt.Sprintf("only %s was searched, but the group has used %s; select another with --topic", g.DeadTopic, strings.Join(announced, " and "))
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/inbox"
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 )
@@ -22,8 +22,8 @@ type Released struct {
 }
 
 // ErrBlockedAgain is for a release whose Released.Blocked is not zero.
-var ErrBlockedAgain = &event.SetupError{Kind: event.SetupConflict, Thing: "release", Reason: "a replayed event has failed, so its key is blocked again",
-	Fix: "see the error among the group's blocked keys, fix its cause, then release the key again"}
+var ErrBlockedAgain = diagnosis.Conflict.New("release", "a replayed event has failed, so its key is blocked again").
+	Say("see the error among the group's blocked keys, fix its cause, then release the key again")
 
 // Count returns the number of the keys' events that are in a state.
 func Count(keys []Key, state string) (n int) {
@@ -158,9 +158,9 @@ func (g *Group) giveUp(ctx context.Context, k Key, copies map[string]*deadletter
 	return nil
 }
 
-var errNeedsDatabase = &event.SetupError{Kind: event.SetupConflict, Thing: "release",
-	Reason: "the key is still blocked, and only the consumer's database knows by which of its events in Kafka",
-	Fix:    "set database.url to the consumer's database, and run: postrider inbox release --group GROUP --key KEY --reason TEXT"}
+var errNeedsDatabase = diagnosis.Conflict.New("release",
+	"the key is still blocked, and only the consumer's database knows by which of its events in Kafka").
+	Say("set database.url to the consumer's database, and run: ").Run("postrider inbox release --group GROUP --key KEY --reason TEXT")
 
 // askConsumer has the group give up on the events before the key's first record. The request precedes the replayed records in
 // their partition. Only the consumer knows those events, so the request is withheld if Kafka may still have one of them.

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
@@ -109,7 +109,7 @@ func Empty(ctx context.Context, client *kgo.Client, topics []Topic) error {
 		}
 		answers, err := kadm.NewClient(client).DeleteRecords(ctx, ends)
 		if err = cmp.Or(err, answers.Error()); errors.Is(err, kerr.TopicAuthorizationFailed) {
-			return &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + t.Name, Reason: "this user may not delete its records", Fix: "grant Delete on it", Err: err}
+			return diagnosis.Permission.New("topic "+t.Name, "this user may not delete its records").Wrap(err).Say("grant Delete on it")
 		} else if err != nil {
 			return fmt.Errorf("delete the records of topic %s: %w", t.Name, err)
 		}

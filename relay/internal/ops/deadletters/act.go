@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/kafka/copytopic"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -92,25 +92,25 @@ func (a *Act) refuse(no *refusals, l *Letter, check *copyCheck) {
 	case a.Do == Discarded:
 	case l.Group != "" && a.ToOrigin:
 		no.add(name(l), "was dead-lettered by group "+l.Group+": its topic "+l.Topic+" has other consumers, which would receive it again",
-			"omit --to-origin to replay it to that group only")
+			diagnosis.Say("omit --to-origin to replay it to that group only"))
 	case l.Group != "":
 	case check.reason != "":
 		no.add(name(l), check.reason, check.fix())
 	case !a.ToOrigin:
 		no.add(name(l), "is a copy of an event that the relay marked DEAD",
-			"run "+check.retry+" to send the original event\nor use --to-origin to write this copy to "+l.Topic+" and leave its row unchanged")
+			diagnosis.Say("run ").Then(check.retry).Say(" to send the original event\nor use --to-origin to write this copy to "+l.Topic+" and leave its row unchanged"))
 	}
 }
 
 // copyCheck says whether a copy written by the relay can be replayed.
 type copyCheck struct {
-	reason string // why it cannot, or ""
-	at     string // the copy's position
-	retry  string // the command that sends its event from the outbox
+	reason string         // why it cannot, or ""
+	at     string         // the copy's position
+	retry  diagnosis.Text // the command that sends its event from the outbox
 }
 
-func (c *copyCheck) fix() string {
-	return "fix the cause (see postrider deadletters show --group GROUP " + c.at + "), then run: " + c.retry + "\nthen discard this record"
+func (c *copyCheck) fix() diagnosis.Text {
+	return diagnosis.Say("fix the cause (see ").Run("postrider deadletters show --group GROUP " + c.at).Say("), then run: ").Then(c.retry).Say("\nthen discard this record")
 }
 
 // checkCopy returns nil for a consumer's record, and in a discard.
@@ -127,7 +127,7 @@ func (a *Act) checkCopy(l *Letter, r *kgo.Record) *copyCheck {
 	if c.reason == "" && (headers(r)[headerUnconverted] != "" || slices.Contains(conversionCodes, l.Code)) {
 		c.reason = "lacks the relay's record settings or route, which a replay does not apply"
 	}
-	c.retry = in.Complete("postrider events retry EVENT_ID")
+	c.retry = in.Complete(diagnosis.Run("postrider events retry EVENT_ID"))
 	return c
 }
 
@@ -162,7 +162,7 @@ type Result struct {
 	Done      int      // letters
 	Copies    []*Copy  // those of Act.Parked that were sent; they are in Done
 	Topics    []string // where they went
-	Absent    []error  // of the named letters, why some were left alone: each a *event.SetupError
+	Absent    []error  // of the named letters, why some were left alone: each a *diagnosis.Diagnosis
 	Beyond    int      // open letters that the filter selects too, beyond the act's limit
 	Behind    int      // letters of the group that stay open and were parked behind others: they hold their keys
 	Reblocked int      // letters of those keys that stay open because an event failed again; they are in Behind
@@ -306,8 +306,8 @@ func (t *Topic) ensure(ctx context.Context, topic string, partitions int) error 
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return cmp.Or(t.await(ctx, topic), t.keepsAll(ctx, topic))
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + topic, Reason: "does not exist, and this user is not authorized to create it",
-			Fix: fmt.Sprintf("create it with %d partitions and cleanup.policy=delete\nor grant Create on it", partitions), Err: err}
+		return diagnosis.Permission.New("topic "+topic, "does not exist, and this user is not authorized to create it").Wrap(err).
+			Say(fmt.Sprintf("create it with %d partitions and cleanup.policy=delete\nor grant Create on it", partitions))
 	}
 	return fmt.Errorf("create topic %s: %w", topic, err)
 }
@@ -319,8 +319,8 @@ func (t *Topic) keepsAll(ctx context.Context, topic string) error {
 	for _, of := range found {
 		for _, c := range of.Configs {
 			if c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact") {
-				return &event.SetupError{Kind: event.SetupConflict, Thing: "topic " + topic,
-					Reason: "is compacted, so the group might receive only the last event of each key", Fix: fixCompacted}
+				return diagnosis.Conflict.New("topic "+topic,
+					"is compacted, so the group might receive only the last event of each key").Say(fixCompacted)
 			}
 		}
 	}

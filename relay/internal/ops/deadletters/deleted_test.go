@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -33,6 +33,6 @@ func TestReader_GoesOnAfterRetentionWithTheStatesOfTheRest(t *testing.T) {
 
 		_, err = r.fetchAll(t.Context(), []Position{deleted}) // A replay has planned it, and now needs its record.
 		require.ErrorContains(t, err, "old records expire with the topic's retention")
-		require.Equal(t, event.SetupNotFound, event.AsSetup(err).Kind)
+		require.Equal(t, diagnosis.NotFound, diagnosis.As(err).Kind)
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // Feed writes records that come from no dead letter to a group's replay topic, where a replay would put their keys.
@@ -62,14 +62,14 @@ func (f *Feed) Send(ctx context.Context, records []*kgo.Record) error {
 }
 
 func (f *Feed) explain(err error) error {
-	e := &event.SetupError{Kind: event.SetupConflict, Thing: "topic " + f.Topic, Err: err}
+	e := &diagnosis.Diagnosis{Kind: diagnosis.Conflict, Thing: "topic " + f.Topic, Err: err}
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, kerr.MessageTooLarge):
-		e.Reason, e.Fix = "refuses a record as too large", "raise its max.message.bytes to 2 KB above the event topic's"
+		e.Reason, e.Fix = "refuses a record as too large", diagnosis.Say("raise its max.message.bytes to 2 KB above the event topic's")
 	case isFenced(err):
-		e.Reason, e.Fix = "another backfill of this group has started", "let that one finish, and then run this one again"
+		e.Reason, e.Fix = "another backfill of this group has started", diagnosis.Say("let that one finish, and then run this one again")
 	default:
 		return fmt.Errorf("write to the replay topic: %w", f.owner.explain(err))
 	}

@@ -14,10 +14,10 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/replaytime"
 	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/internal/kafka/copytopic"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Original says where a consumer has read an event, and under which id it has parked it.
@@ -120,8 +120,8 @@ func (t *Topic) readEvents(ctx context.Context, topic string, partition int32, s
 	case isDeleted(err) && len(r.Leaders) == 0:
 		return nil
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + topic, Err: err,
-			Reason: "may still have the event, but this user is not authorized to read it", Fix: "grant Read on it"}
+		return diagnosis.Permission.New("topic "+topic,
+			"may still have the event, but this user is not authorized to read it").Wrap(err).Say("grant Read on it")
 	}
 	return err
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // maxOpen bounds the open letters that one command looks at, at some 80 bytes each.
@@ -198,8 +198,8 @@ func note(seen map[string]*Letter, ids []string, l *Letter) {
 }
 
 func tooMany(topic string) error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "dead-letter topic " + topic,
-		Reason: fmt.Sprintf("has more than %d open records", maxOpen), Fix: "process one key at a time with --key"}
+	return diagnosis.Conflict.New("dead-letter topic "+topic,
+		fmt.Sprintf("has more than %d open records", maxOpen)).Say("process one key at a time with --key")
 }
 
 // leftAlone says why a letter that was named is not acted on; nil if it is. other has the name too, and is not what else is
@@ -209,8 +209,8 @@ func (t *Topic) leftAlone(ctx context.Context, r *reader, parts map[int32]extent
 	case l == nil && other == nil:
 		return notThere(t.name, id)
 	case l == nil:
-		return &event.SetupError{Kind: event.SetupConflict, Thing: name(other), Reason: "skipped because it does not match the filter flags",
-			Fix: "remove or correct the filter flags"}
+		return diagnosis.Conflict.New(name(other), "skipped because it does not match the filter flags").
+			Say("remove or correct the filter flags")
 	case l.State != Open:
 		return t.alreadyClosed(ctx, r, parts, l)
 	}
@@ -218,7 +218,7 @@ func (t *Topic) leftAlone(ctx context.Context, r *reader, parts map[int32]extent
 }
 
 func (t *Topic) alreadyClosed(ctx context.Context, r *reader, parts map[int32]extent, l *Letter) error {
-	e := &event.SetupError{Kind: event.SetupConflict, Thing: name(l), Reason: "skipped, already " + string(l.State)}
+	e := diagnosis.Conflict.New(name(l), "skipped, already "+string(l.State))
 	if r.audited(ctx, l, parts) == nil && l.By != "" {
 		e.Reason = fmt.Sprintf("skipped, already %s at %s by %s", l.State, l.At.Format("2006-01-02 15:04:05Z"), l.By)
 	}
@@ -271,7 +271,7 @@ func (t *Topic) inOrder(ctx context.Context, r *reader, all []stub, withEarlier 
 			earlier, later = read(found[0]), read(found[1])
 		}
 		no.add(name(&later), "would be replayed before an earlier event with the same key: "+name(&earlier)+" is also open",
-			"replay that one as well (--with-earlier includes all earlier records)\nor discard it")
+			diagnosis.Say("replay that one as well (--with-earlier includes all earlier records)\nor discard it"))
 	}
 	return no.err()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/kafka/copytopic"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -61,6 +61,6 @@ func TestRecover_DoesNotTakeAForbiddenTopicForAnEmptyOne(t *testing.T) {
 	o := x.publish(t, time.Now())
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Topic: o.Topic, Err: kerr.TopicAuthorizationFailed, Count: -1})
 	_, err = x.Recover(t.Context(), x.group, "ORD-1", []Original{o}, nil)
-	require.Equal(t, event.SetupPermission, event.AsSetup(err).Kind)
+	require.Equal(t, diagnosis.Permission, diagnosis.As(err).Kind)
 	require.ErrorContains(t, err, o.Topic)
 }

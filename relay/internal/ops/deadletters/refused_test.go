@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 )
 
@@ -30,7 +30,7 @@ func TestRun_TooLarge(t *testing.T) {
 		{Key: "event_id", Value: []byte("large")}, {Key: consumer.HeaderClass, Value: []byte("permanent")}, {Key: consumer.HeaderGroup, Value: []byte(x.group)}}}).FirstErr())
 	res, err := x.Run(t.Context(), Act{Do: Replayed, By: "ann"})
 	require.Equal(t, 1, res.Done)
-	require.Equal(t, event.SetupConflict, event.AsSetup(err).Kind)
+	require.Equal(t, diagnosis.Conflict, diagnosis.As(err).Kind)
 	require.ErrorContains(t, err, x.name+"-0-1: is larger than topic "+x.group+".replay allows")
 	require.Equal(t, []string{"large"}, x.ids(t, Filter{}))
 	require.Equal(t, []string{"fits"}, eventIDs(committed(t, x, x.group+replaySuffix)))
@@ -45,7 +45,7 @@ func TestRun_CompactedReplayTopic(t *testing.T) {
 		testtopic.Create(t, kadm.NewClient(x.c), x.group+replaySuffix, 1, map[string]*string{"cleanup.policy": &both})
 		x.dead(t, "a", "ORD-1")
 		_, err := x.Run(t.Context(), Act{Do: Replayed, By: "ann"})
-		require.Equal(t, event.SetupConflict, event.AsSetup(err).Kind)
+		require.Equal(t, diagnosis.Conflict, diagnosis.As(err).Kind)
 		require.ErrorContains(t, err, "topic "+x.group+".replay: is compacted")
 		require.Equal(t, []string{"a"}, x.ids(t, Filter{}))
 	})
@@ -104,7 +104,7 @@ func permission(t *testing.T, err error, want string) {
 		return
 	}
 	require.ErrorContains(t, err, want)
-	require.Equal(t, event.SetupPermission, event.AsSetup(err).Kind)
+	require.Equal(t, diagnosis.Permission, diagnosis.As(err).Kind)
 }
 
 // asAnn are the clients of a user who has few rights.

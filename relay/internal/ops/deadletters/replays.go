@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/position"
 	"github.com/postrider/postrider/internal/position/offsetmeta"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // replays returns what a group's replay topic holds, if it exists, and how far the group has read each partition.
@@ -39,8 +39,8 @@ func (t *Topic) replays(ctx context.Context, group string) (r *reader, parts map
 
 func explainReplays(group string, err error) error {
 	if errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.GroupAuthorizationFailed) {
-		return &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + group + replaySuffix, Err: err,
-			Reason: "this user is not authorized to see what its group has read", Fix: "grant Read on it, and Describe on the group"}
+		return diagnosis.Permission.New("topic "+group+replaySuffix,
+			"this user is not authorized to see what its group has read").Wrap(err).Say("grant Read on it, and Describe on the group")
 	}
 	return err
 }

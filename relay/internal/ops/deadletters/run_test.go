@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // TestRun_ReplaysOnce: the event goes to the group's own topic as it was, with who did it; its letter is closed, and no
@@ -56,9 +56,9 @@ func TestRun_ReplaysOnce(t *testing.T) {
 		require.NoError(t, err)
 		require.Zero(t, again.Done)
 		require.Len(t, again.Absent, 2)
-		require.Equal(t, event.SetupConflict, event.AsSetup(again.Absent[0]).Kind)
+		require.Equal(t, diagnosis.Conflict, diagnosis.As(again.Absent[0]).Kind)
 		require.Regexp(t, `skipped, already replayed at 20.* by ann`, again.Absent[0].Error())
-		require.Equal(t, event.SetupNotFound, event.AsSetup(again.Absent[1]).Kind)
+		require.Equal(t, diagnosis.NotFound, diagnosis.As(again.Absent[1]).Kind)
 
 		require.Equal(t, 1, x.act(t, Act{Do: Replayed}).Done)
 		require.Zero(t, x.act(t, Act{Do: Replayed}).Done)
@@ -85,7 +85,7 @@ func TestRun_Seen(t *testing.T) {
 
 	res := x.act(t, Act{Do: Replayed, Filter: Filter{IDs: []string{"b"}, Class: "panic"}})
 	require.Zero(t, res.Done)
-	require.Equal(t, event.SetupConflict, event.AsSetup(res.Absent[0]).Kind)
+	require.Equal(t, diagnosis.Conflict, diagnosis.As(res.Absent[0]).Kind)
 	require.Regexp(t, `^dead-letter record \d:\d \(event b\): skipped because it does not match the filter flags; remove or correct the filter flags$`, res.Absent[0].Error())
 }
 
@@ -109,7 +109,7 @@ func TestRun_TwoAtOnce(t *testing.T) {
 				}
 				defer topic.Close()
 				if _, err := topic.Run(context.WithoutCancel(t.Context()), Act{Do: Replayed, By: fmt.Sprint("p", n)}); err != nil {
-					if e := event.AsSetup(err); e == nil || e.Kind != event.SetupConflict {
+					if e := diagnosis.As(err); e == nil || e.Kind != diagnosis.Conflict {
 						t.Error(err)
 					}
 				}
@@ -161,7 +161,7 @@ func TestRun_EarlierOfItsKey(t *testing.T) {
 	x.dead(t, "other", "ORD-2", origin(0, 9)...)
 	pick := func(ids ...string) Act { return Act{Do: Replayed, Filter: Filter{IDs: ids}} }
 	_, err := x.Run(t.Context(), pick("c"))
-	require.Equal(t, event.SetupConflict, event.AsSetup(err).Kind)
+	require.Equal(t, diagnosis.Conflict, diagnosis.As(err).Kind)
 	require.Regexp(t, `^dead-letter record \d:2 \(event c\): would be replayed before an earlier event with the same key: dead-letter record \d:0 \(event a\) is also open; `+
 		`replay that one as well \(--with-earlier`, err.Error())
 	_, err = x.Run(t.Context(), pick("a", "c"))
@@ -247,7 +247,7 @@ func TestRun_LettersOfTheRelay(t *testing.T) {
 	require.NoError(t, err)
 	x.dead(t, "a", "ORD-1", consumer.HeaderGroup, "", consumer.HeaderTopic, x.group+".orders", headerCode, "MESSAGE_TOO_LARGE")
 	_, err = x.Run(t.Context(), Act{Do: Replayed})
-	require.Equal(t, event.SetupConflict, event.AsSetup(err).Kind)
+	require.Equal(t, diagnosis.Conflict, diagnosis.As(err).Kind)
 	require.ErrorContains(t, err, "is a copy of an event that the relay marked DEAD; run postrider events retry a to send the original event")
 	require.Equal(t, 1, x.act(t, Act{Do: Replayed, ToOrigin: true}).Done)
 	got := committed(t, x, x.group+".orders")
@@ -280,7 +280,7 @@ func TestList_AfterRetention(t *testing.T) {
 		require.Equal(t, []string{"closed"}, x.ids(t, Filter{States: []State{Discarded, Replayed}}))
 		require.Equal(t, 1, x.act(t, Act{Do: Replayed}).Done)
 		_, err = x.Get(t.Context(), "cut")
-		require.Equal(t, event.SetupNotFound, event.AsSetup(err).Kind)
+		require.Equal(t, diagnosis.NotFound, diagnosis.As(err).Kind)
 	})
 }
 
@@ -319,10 +319,10 @@ func TestList_Filters(t *testing.T) {
 	require.NoError(t, err)
 	defer topic.Close()
 	_, _, err = topic.List(t.Context(), Filter{}, 1)
-	require.Equal(t, event.SetupNotFound, event.AsSetup(err).Kind)
+	require.Equal(t, diagnosis.NotFound, diagnosis.As(err).Kind)
 	_, err = topic.Run(t.Context(), Act{Do: Replayed})
-	require.Equal(t, event.SetupNotFound, event.AsSetup(err).Kind)
-	require.Equal(t, event.SetupUsage, event.AsSetup(topic.explain(kerr.InvalidTopicException)).Kind)
+	require.Equal(t, diagnosis.NotFound, diagnosis.As(err).Kind)
+	require.Equal(t, diagnosis.Usage, diagnosis.As(topic.explain(kerr.InvalidTopicException)).Kind)
 	ended, cancel := context.WithCancelCause(t.Context())
 	cancel(errors.New("enough of it"))
 	_, _, err = x.List(ended, Filter{}, 1)

@@ -185,7 +185,7 @@ type Full struct {
 }
 
 // Get returns the letters of an event id, or the one at a position, in the topic's order: the newest is the last, at
-// most 10. An error is of kind SetupNotFound when there is none.
+// most 10. An error is of kind NotFound when there is none.
 func (t *Topic) Get(ctx context.Context, id string) ([]Full, error) {
 	const most = 10
 	r, err := newReader(ctx, t.c, t.name)

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // Why a trim stops at a record.
@@ -148,18 +148,18 @@ func (t *Topic) Trim(ctx context.Context, cuts []Cut) (deleted int, err error) {
 		if r, err := newReader(ctx, t.c, cut.Topic); err != nil {
 			return deleted, err
 		} else if r.ID() != cut.topicID {
-			return deleted, &event.SetupError{Kind: event.SetupConflict, Thing: "topic " + cut.Topic, Reason: "was recreated meanwhile", Fix: "run the command again"}
+			return deleted, diagnosis.Conflict.New("topic "+cut.Topic, "was recreated meanwhile").Say("run the command again")
 		}
 		var offsets kadm.Offsets
 		offsets.AddOffset(cut.Topic, cut.Partition, cut.Before, -1)
 		answers, err := admin.DeleteRecords(ctx, offsets)
 		switch err = cmp.Or(err, answers.Error()); {
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
-			return deleted, &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + cut.Topic, Err: err,
-				Reason: "this user is not authorized to delete its records", Fix: "grant Delete on it"}
+			return deleted, diagnosis.Permission.New("topic "+cut.Topic,
+				"this user is not authorized to delete its records").Wrap(err).Say("grant Delete on it")
 		case errors.Is(err, kerr.PolicyViolation):
-			return deleted, &event.SetupError{Kind: event.SetupConflict, Thing: "topic " + cut.Topic, Err: err,
-				Reason: "does not allow deleting records, as when it is compacted", Fix: fixCompacted}
+			return deleted, diagnosis.Conflict.New("topic "+cut.Topic,
+				"does not allow deleting records, as when it is compacted").Wrap(err).Say(fixCompacted)
 		case err != nil:
 			return deleted, fmt.Errorf("delete records of topic %s: %w", cut.Topic, err)
 		}

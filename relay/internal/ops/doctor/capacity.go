@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
@@ -94,11 +95,11 @@ func (c *Capacity) describe(r *preflight.Report) {
 		const orMove = "or move outboxes to another cluster"
 		switch {
 		case serverless && n.partitions >= serverlessPartitions:
-			r.Add(id, evidence, "lower relay.lanes; for an outbox that has run, stop its relays and run postrider lanes reset\n"+orMove)
+			r.Add(id, evidence, diagnosis.Say("lower relay.lanes; for an outbox that has run, stop its relays and run ").Run("postrider lanes reset").Say("\n"+orMove))
 		case serverless && n.connections(3) >= serverlessConnections:
-			r.Add(id, evidence, "lower relay.flows\n"+orMove)
+			r.Add(id, evidence, diagnosis.Say("lower relay.flows\n"+orMove))
 		default:
-			r.Note(id, evidence)
+			r.Note(id, diagnosis.Say(evidence))
 		}
 	}
 }

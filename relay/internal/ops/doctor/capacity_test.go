@@ -37,7 +37,7 @@ func TestCapacity_WarnsAtTheLimitsOfMSKServerless(t *testing.T) {
 			require.Equal(t, c.finding, len(r.Findings) == 1)
 			all := slices.Concat(r.Findings, r.Notes)
 			require.Len(t, all, 1)
-			require.Contains(t, all[0].Evidence, c.want)
+			require.Contains(t, all[0].Evidence.String(), c.want)
 			require.Empty(t, capacity.Report([]string{"kafka.capacity"}).Findings)
 		})
 	}

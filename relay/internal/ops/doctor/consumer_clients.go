@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/placement"
 )
@@ -80,7 +81,7 @@ func (d *doctor) reportClient(g ops.ConsumerGroup, members []kadm.DescribedGroup
 		case len(g.Topics) > 0: // Kafka leaves out the subscriptions during a rebalance.
 			read = append(read, g.Topics...)
 		default:
-			d.Skip("a group is rebalancing, so its topics are unknown; run doctor again", idClient)
+			d.Skip(diagnosis.Say("a group is rebalancing, so its topics are unknown; run doctor again"), idClient)
 		}
 	}
 	i := slices.IndexFunc(topics, func(t placement.Topic) bool { return slices.Contains(read, t.Name) })
@@ -89,7 +90,7 @@ func (d *doctor) reportClient(g ops.ConsumerGroup, members []kadm.DescribedGroup
 	}
 	evidence := fmt.Sprintf("group %.255q reads topic %s with a client that identifies itself as %s", g.Name, topics[i].Name, faulty.name)
 	if faulty.fix == "" {
-		d.Skip(evidence+"; check which one is installed"+topics[i].Caveat(), idClient)
+		d.Skip(diagnosis.Say(evidence+"; check which one is installed"+topics[i].Caveat()), idClient)
 		return
 	}
 	fix := faulty.fix
@@ -97,5 +98,5 @@ func (d *doctor) reportClient(g ops.ConsumerGroup, members []kadm.DescribedGroup
 		fix += "\nor set relay.delivery: at-least-once, which uses no transactions; a crash can then repeat events"
 	}
 	d.Warn(idClient, evidence+"; it can deliver aborted records and transaction markers as events"+topics[i].Caveat(),
-		fix+"\nfor a workaround in the consumer, see docs/consume/other-clients.md")
+		diagnosis.Say(fix+"\nfor a workaround in the consumer, see docs/consume/other-clients.md"))
 }

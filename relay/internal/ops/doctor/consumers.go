@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
@@ -24,7 +25,7 @@ func (d *doctor) blockedKeys(ctx context.Context) error {
 	rows, err := d.query(ctx, fmt.Sprintf(`SELECT consumer_group, count(DISTINCT record_key)
 		FROM (SELECT consumer_group, record_key FROM inbox_parked WHERE consumer_group <> '' LIMIT %d) p GROUP BY consumer_group ORDER BY 1`, 100*sampleRows))
 	if err != nil && db.Denied(err) {
-		d.Skip("inbox_parked is unreadable; grant this user SELECT on it", "inbox.blocked")
+		d.Skip(diagnosis.Say("inbox_parked is unreadable; grant this user SELECT on it"), "inbox.blocked")
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(groupSearch))
@@ -36,8 +37,8 @@ func (d *doctor) blockedKeys(ctx context.Context) error {
 		}
 		if count > 0 {
 			d.Add("inbox.blocked", fmt.Sprintf("group %q has blocked keys: %d", group, count),
-				"see the keys and their causes with postrider inbox blocked --group "+shellquote.Word(group)+
-					"\nif the consumer uses Skip, their later events do not wait")
+				diagnosis.Say("see the keys and their causes with ").Run("postrider inbox blocked --group "+shellquote.Word(group)).
+					Say("\nif the consumer uses Skip, their later events do not wait"))
 		}
 	}
 	return err
@@ -82,17 +83,17 @@ func (d *doctor) deadLetters(ctx context.Context, client *kgo.Client, groups []o
 			oldest, err = d.Watcher.Groups.DeadLetters(g).Oldest(ctx)
 		}
 		evidence := fmt.Sprintf("group %q has open dead letters: %d", g.Name, own)
-		fix := "replay or discard them; see postrider deadletters list --group " + shellquote.Word(g.Name)
+		fix := diagnosis.Say("replay or discard them; see ").Run("postrider deadletters list --group " + shellquote.Word(g.Name))
 		switch {
 		case err != nil:
-			d.Skip("group "+g.Name+": "+err.Error(), "deadletters.expiring")
+			d.Skip(diagnosis.Say("group "+g.Name+": ").Then(diagnosis.Message(err)), "deadletters.expiring")
 		case !oldest.Expires.IsZero() && time.Until(oldest.Expires) < day:
 			d.Add("deadletters.expiring", fmt.Sprintf("group %q has open records (%d), and the oldest can expire at %s", g.Name, all, oldest.Expires.Format(time.RFC3339)),
-				fix+"\nor raise retention.ms of topic "+g.DeadLetterTopic())
+				fix.Say("\nor raise retention.ms of topic "+g.DeadLetterTopic()))
 		case own > 0 && i >= 0:
 			d.Warn("deadletters.open", evidence, fix)
 		case own > 0:
-			d.Note("deadletters.open", evidence+"; "+fix)
+			d.Note("deadletters.open", diagnosis.Say(evidence+"; ").Then(fix))
 		}
 	}
 }

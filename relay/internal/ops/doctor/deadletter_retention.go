@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/kafka/kafkatool"
 )
 
@@ -17,7 +18,7 @@ func (d *doctor) deadLetterRetention(ctx context.Context, client *kgo.Client, to
 		for _, c := range of.Configs {
 			if (c.Key == "retention.ms" || c.Key == "retention.bytes") && c.MaybeValue() != "-1" {
 				d.Warn("deadletters.retention", fmt.Sprintf("topic %s has %s=%s", topic, c.Key, c.MaybeValue()),
-					kafkatool.AlterTopic(client, topic, "retention.ms=-1,retention.bytes=-1"))
+					diagnosis.Run(kafkatool.AlterTopic(client, topic, "retention.ms=-1,retention.bytes=-1")))
 				return
 			}
 		}

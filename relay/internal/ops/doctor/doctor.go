@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
@@ -78,7 +79,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 		d.check(ctx, "inbox.table", d.inbox)
 		d.check(ctx, "inbox.blocked", d.blockedKeys)
 	} else {
-		d.Skip("cannot connect to the database", "database.*", "table.*", "log.*", "events.*", "duplicates.*", "order.*", "outbox.*", "inbox.*")
+		d.Skip(diagnosis.Say("cannot connect to the database"), "database.*", "table.*", "log.*", "events.*", "duplicates.*", "order.*", "outbox.*", "inbox.*")
 	}
 	if !o.InboxOnly {
 		_, err := format.Protection(&o.Config.Config)
@@ -106,7 +107,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 		d.check(ctx, "events.stalled", d.stalled)
 	}
 	if o.InboxOnly && len(o.Config.Kafka) == 0 {
-		d.Skip("kafka.bootstrap.servers is not set", "inbox.waiting")
+		d.Skip(diagnosis.Say("kafka.bootstrap.servers is not set"), "inbox.waiting")
 	}
 	d.check(ctx, "inbox.waiting", d.withKafka(d.consumers))
 	if !o.InboxOnly {
@@ -132,7 +133,7 @@ func (d *doctor) outbox(ctx context.Context) {
 	d.check(ctx, "events.unknown-status", d.leftState)
 	d.check(ctx, idNamesake, d.namesakes)
 	if d.store == nil {
-		d.Skip("the table cannot be inspected yet", "table.*", "events.*", "duplicates.*", "order.*", "outbox.*")
+		d.Skip(diagnosis.Say("the table cannot be inspected yet"), "table.*", "events.*", "duplicates.*", "order.*", "outbox.*")
 		return
 	}
 	d.check(ctx, "events.stalled", d.backlog)
@@ -145,7 +146,7 @@ func (d *doctor) outbox(ctx context.Context) {
 		for _, warning := range d.store.Diagnoses().Warnings() {
 			d.Note("table.warning", warning)
 		}
-		d.Skip("in log-only mode, only parked events are inspected", "table.time-zone", "events.postponed", "duplicates.event-id", "order.*")
+		d.Skip(diagnosis.Say("in log-only mode, only parked events are inspected"), "table.time-zone", "events.postponed", "duplicates.event-id", "order.*")
 		return
 	}
 	d.tableWarnings()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -20,15 +21,16 @@ import (
 
 const (
 	fixMarks = "correct the trigger, constraint or privilege that rejects the update; the relay keeps trying"
-	fixRun   = "fix the other findings, then start a relay if none is running: postrider run"
 )
+
+var fixRun = diagnosis.Say("fix the other findings, then start a relay if none is running: ").Run("postrider run")
 
 func (d *doctor) runningRelay(ctx context.Context) {
 	if d.Config.Relay.Delivery != config.ExactlyOnce {
-		d.Note("duplicates.delivery", "relay.delivery is at-least-once: a crash or a lost acknowledgment resends events")
+		d.Note("duplicates.delivery", diagnosis.Say("relay.delivery is at-least-once: a crash or a lost acknowledgment resends events"))
 	}
 	if d.Config.Relay.Claim == event.ClaimRows {
-		d.Note("order.mode", "relay.claim is rows: several relays, or a crash, can reorder a key; lanes and single cannot")
+		d.Note("order.mode", diagnosis.Say("relay.claim is rows: several relays, or a crash, can reorder a key; lanes and single cannot"))
 	}
 	var reason string
 	if d.Relays == nil {
@@ -36,14 +38,14 @@ func (d *doctor) runningRelay(ctx context.Context) {
 	}
 	relays := d.Relays
 	if d.relays = "relay: " + reason; len(relays) == 0 {
-		d.Skip(d.relays, "duplicates.unmarked")
+		d.Skip(diagnosis.Say(d.relays), "duplicates.unmarked")
 	}
 	for _, r := range relays {
 		parts := []string{r.State, r.StandbyFor, r.DatabaseTrouble, r.KafkaTrouble, r.SourceTrouble}
 		d.relays += strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ", ")
 		d.relayError = d.relayError || r.DatabaseTrouble != "" || r.KafkaTrouble != ""
 		if r.UnmarkedDetail != "" {
-			d.Add("duplicates.unmarked", "the relay cannot mark "+r.UnmarkedDetail, fixMarks)
+			d.Add("duplicates.unmarked", "the relay cannot mark "+r.UnmarkedDetail, diagnosis.Say(fixMarks))
 		}
 	}
 }
@@ -59,8 +61,8 @@ func (d *doctor) backlog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if index := d.store.SQL().ScheduleIndex; index != "" && n.Scheduled.Value >= sampleRows {
-		d.Note("table.index", fmt.Sprintf("%s scheduled events can slow down polling; if they do, run this and restart the relays: %s", ops.CountText(n.Scheduled), index))
+	if index := d.store.SQL().ScheduleIndex; index != nil && n.Scheduled.Value >= sampleRows {
+		d.Note("table.index", diagnosis.Say(ops.CountText(n.Scheduled)+" scheduled events can slow down polling; if they do, run this and restart the relays: ").Then(index))
 	}
 	if n.BlockedKeys.Value > 0 || !n.New.Exact {
 		if err := d.datedAhead(ctx); err != nil {
@@ -70,19 +72,19 @@ func (d *doctor) backlog(ctx context.Context) error {
 	if n.OldestPendingAge > d.MaxAge {
 		fix := fixRun
 		if n.BlockedKeys.Value > 0 && d.nothingDue(ctx) {
-			fix = "only blocked keys have events waiting; repair what blocks them: postrider events list --status FAILED,DEAD"
+			fix = diagnosis.Say("only blocked keys have events waiting; repair what blocks them: ").Run("postrider events list --status FAILED,DEAD")
 			if d.found("events.dated-ahead") {
-				fix = "only blocked keys have events waiting; see the finding events.dated-ahead"
+				fix = diagnosis.Say("only blocked keys have events waiting; see the finding events.dated-ahead")
 			}
 		} else if d.relayError {
-			fix = "correct the error that the relay reports; events wait in the database meanwhile"
+			fix = diagnosis.Say("correct the error that the relay reports; events wait in the database meanwhile")
 		}
 		d.Add("events.stalled", fmt.Sprintf("the oldest unsent event is %s old; new: %s, sending: %s, failed: %s, blocked keys: %s; %s",
 			n.OldestPendingAge.Round(time.Second), ops.CountText(n.New), ops.CountText(n.Sending), ops.CountText(n.Failed), ops.CountText(n.BlockedKeys), d.relays), fix)
 	} else if !n.New.Exact && n.New.Value < sampleRows && n.Scheduled.Value >= sampleRows {
-		d.Skip("only part of the table was searched, because many scheduled events come first", "events.stalled")
+		d.Skip(diagnosis.Say("only part of the table was searched, because many scheduled events come first"), "events.stalled")
 	} else if !n.New.Exact && n.New.Value < sampleRows {
-		d.Skip("only part of the table was searched; an index on the status column would cover all of it", "events.stalled")
+		d.Skip(diagnosis.Say("only part of the table was searched; an index on the status column would cover all of it"), "events.stalled")
 	}
 	for _, s := range []struct {
 		id    string
@@ -100,9 +102,9 @@ func (d *doctor) backlog(ctx context.Context) error {
 			return e.State == event.StateDead || e.RetryCount > 0 // a manual retry resets the count
 		}); i >= 0 {
 			e := &rows[i]
-			show := advice.Invocation{EventID: e.ID}.Complete("see the whole error and its remedy: postrider events show EVENT_ID")
+			show := advice.Invocation{EventID: e.ID}.Complete(diagnosis.Say("see the whole error and its remedy: ").Run("postrider events show EVENT_ID"))
 			d.Add(s.id, fmt.Sprintf("%s %s, such as %.100q (attempts: %d, last error: %.300q)", ops.CountText(s.count), s.state, e.ID, e.RetryCount, ops.WithoutRemedy(e.LastError)),
-				fmt.Sprintf("%s\ncorrect the cause, then run: postrider events retry --status %s", show, s.state))
+				show.Say("\ncorrect the cause, then run: ").Run(fmt.Sprintf("postrider events retry --status %s", s.state)))
 		}
 	}
 	return nil
@@ -116,8 +118,8 @@ func (d *doctor) datedAhead(ctx context.Context) error {
 	}
 	e := &rows[0]
 	d.Add("events.dated-ahead", fmt.Sprintf("%d of the sampled events, such as %.100q, due at %s", len(rows), e.ID, e.NextRetryAt.Format(time.RFC3339)),
-		"correct the writer's clock or time zone, or outbox.time_zone; if the events are meant to be scheduled, check outbox.schedule_margin\n"+
-			"each key goes on by itself when its event is due; to send them now: postrider events retry --status AHEAD")
+		diagnosis.Say("correct the writer's clock or time zone, or outbox.time_zone; if the events are meant to be scheduled, check outbox.schedule_margin\n"+
+			"each key goes on by itself when its event is due; to send them now: ").Run("postrider events retry --status AHEAD"))
 	return nil
 }
 
@@ -143,19 +145,19 @@ func (d *doctor) stalled(ctx context.Context) error {
 }
 
 // stallFix offers a restart only if the database shows no obstacle, which would outlast it.
-func (d *doctor) stallFix(ctx context.Context) string {
+func (d *doctor) stallFix(ctx context.Context) diagnosis.Text {
 	const meanwhile = "events wait in the database meanwhile"
 	work, _ := d.box.Work(ctx) // other checks report errors
 	for _, w := range work {
 		if w.Obstacle != "" {
 			_, fix, _ := strings.Cut(w.Obstacle, "\n")
-			return cmp.Or(fix, "correct that cause") + "\nthe relay then continues by itself; " + meanwhile
+			return advice.Parse(cmp.Or(fix, "correct that cause")).Say("\nthe relay then continues by itself; " + meanwhile)
 		}
 	}
 	if d.noRelay {
 		return fixRun
 	}
-	return "correct that cause, or restart the relays; " + meanwhile
+	return diagnosis.Say("correct that cause, or restart the relays; " + meanwhile)
 }
 
 func (d *doctor) abandoned(ctx context.Context) error {
@@ -163,9 +165,9 @@ func (d *doctor) abandoned(ctx context.Context) error {
 	if len(rows) == 0 {
 		return err
 	}
-	fix := "start a relay, which reclaims them: postrider run"
+	fix := diagnosis.Say("start a relay, which reclaims them: ").Run("postrider run")
 	if w, err := ops.WhyWaiting(ctx, &d.Config.Config, d.box, &rows[0]); err == nil && w.BlockedBy != nil {
-		fix = fmt.Sprintf("a relay reclaims it once the older event %.100q of its key is sent or discarded", w.BlockedBy.EventID)
+		fix = diagnosis.Say(fmt.Sprintf("a relay reclaims it once the older event %.100q of its key is sent or discarded", w.BlockedBy.EventID))
 	}
 	d.Add("events.abandoned", fmt.Sprintf("claims older than relay.claim_timeout (%s): %s, such as event %.100q", d.Config.Relay.ClaimTimeout,
 		ops.CountText(event.Count{Value: int64(len(rows)), Exact: len(rows) < sampleRows}), rows[0].ID), fix)
@@ -176,9 +178,9 @@ func (d *doctor) unknownStatus(ctx context.Context) error {
 	n, err := d.store.CountUnknown(ctx)
 	if n.Value > 0 {
 		d.Add("events.unknown-status", "rows whose status is not in outbox.states: "+ops.CountText(n),
-			"list them: postrider events list --status UNKNOWN\ncorrect the rows or outbox.states")
+			diagnosis.Say("list them: ").Run("postrider events list --status UNKNOWN").Say("\ncorrect the rows or outbox.states"))
 	} else if err == nil && !n.Exact {
-		d.Skip("only part of the table was searched; an index on the status column would cover all of it", "events.unknown-status")
+		d.Skip(diagnosis.Say("only part of the table was searched; an index on the status column would cover all of it"), "events.unknown-status")
 	}
 	return err
 }
@@ -240,7 +242,7 @@ func (d *doctor) postponed(ctx context.Context) error {
 	}
 	if len(ids) > 0 {
 		d.Add("events.postponed", fmt.Sprintf("%d of the sampled events, such as row %s, due at %s", len(ids), ids[0], rows[0][1].String),
-			"if none of them was postponed on purpose, publish them now: "+a.MakeDue(ids))
+			diagnosis.Say("if none of them was postponed on purpose, publish them now: ").SQL(a.MakeDue(ids)))
 	}
 	return nil
 }

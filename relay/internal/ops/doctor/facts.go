@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -34,7 +35,7 @@ func (d *doctor) facts(ctx context.Context, group *cluster.Group) error {
 	others := facts.Predict(ctx, group.Topic(), known, unbound, o, slices.DeleteFunc(topics, func(t facts.Topic) bool { return !slices.Contains(own, t.Name) }))
 	for _, topic := range slices.Sorted(maps.Keys(others)) {
 		problem, fix := facts.Joining(others[topic])
-		d.AddTopic("kafka.shared-topic", topic, problem, fix)
+		d.AddTopic("kafka.shared-topic", topic, problem, diagnosis.Say(fix))
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -14,11 +15,11 @@ import (
 const (
 	manyRows   = 100 // fewer old rows are not worth a finding
 	largeTable = 1 << 30
-
-	fixGrowth = "count the rows that a week's retention would delete: postrider prune --dry-run --set retention.sent=7d\n" +
-		"to delete them permanently, set retention.sent; retention.mode: archive saves them to files first\n" +
-		"to keep them, add --ignore outbox.growing"
 )
+
+var fixGrowth = diagnosis.Say("count the rows that a week's retention would delete: ").Run("postrider prune --dry-run --set retention.sent=7d").
+	Say("\nto delete them permanently, set retention.sent; retention.mode: archive saves them to files first\n" +
+	"to keep them, add --ignore outbox.growing")
 
 func (d *doctor) growth(ctx context.Context) error {
 	oldest, err := d.store.List(ctx, event.Filter{Limit: sampleRows})
@@ -34,7 +35,7 @@ func (d *doctor) growth(ctx context.Context) error {
 		return err
 	}
 	keep := d.Config.Retention.Sent
-	limit, policy, fix := keep+day, keep.String(), "see what a pass would delete, or why it fails: postrider prune --dry-run"
+	limit, policy, fix := keep+day, keep.String(), diagnosis.Say("see what a pass would delete, or why it fails: ").Run("postrider prune --dry-run")
 	switch {
 	case keep == 0:
 		limit, policy, fix = 30*day, "not set", fixGrowth
@@ -50,7 +51,7 @@ func (d *doctor) growth(ctx context.Context) error {
 		case e.State != event.StateSent:
 			d.seen = append(d.seen, e)
 		case sent.IsZero() && limit > 0:
-			d.Skip("sent rows have no timestamp", "outbox.growing")
+			d.Skip(diagnosis.Say("sent rows have no timestamp"), "outbox.growing")
 		case now.Sub(sent) > limit:
 			old++
 		}
@@ -69,15 +70,15 @@ func (d *doctor) growth(ctx context.Context) error {
 func (d *doctor) logOnlyGrowth(ctx context.Context) error {
 	table, err := d.box.Table(ctx)
 	if err != nil || table.SQL().Columns.CreatedAt == "" || d.Config.Retention.Sent > 0 {
-		d.Skip("in log-only mode, this needs a readable created_at column and applies only without retention.sent", "outbox.growing")
+		d.Skip(diagnosis.Say("in log-only mode, this needs a readable created_at column and applies only without retention.sent"), "outbox.growing")
 		return nil
 	}
 	rows, err := table.SQL().List(ctx, event.Filter{Limit: sampleRows})
 	old := len(slices.DeleteFunc(rows, func(row event.EventRow) bool { return row.Age <= 30*day }))
 	if old >= manyRows {
 		d.Add("outbox.growing", fmt.Sprintf("%d of %d sampled rows are more than 30d old, and retention.sent is not set", old, sampleRows),
-			"count the rows that a week's retention would delete: postrider prune --dry-run --set retention.sent=7d\n"+
-				"to delete them permanently, including any that the first start skipped, set retention.sent\nto keep them, add --ignore outbox.growing")
+			diagnosis.Say("count the rows that a week's retention would delete: ").Run("postrider prune --dry-run --set retention.sent=7d").
+				Say("\nto delete them permanently, including any that the first start skipped, set retention.sent\nto keep them, add --ignore outbox.growing"))
 	}
 	return err
 }
@@ -91,7 +92,7 @@ func (d *doctor) cascade(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if warning := table.SQL().HiddenCascades(ctx); warning != "" {
+	if warning := table.SQL().HiddenCascades(ctx); warning != nil {
 		d.Skip(warning, "table.cascade")
 	}
 	return table.SQL().CheckCascade(ctx)
@@ -110,7 +111,7 @@ func (d *doctor) deletePrivilege(ctx context.Context) error {
 	// Other errors, such as that of a read-only session, say nothing about the privilege.
 	if _, err := a.Query(ctx, "EXPLAIN DELETE FROM "+a.Name+" WHERE FALSE"); err != nil && a.SQLState(err) == "42501" {
 		d.Warn("table.privileges", "retention is set, but this user may not delete from "+a.Name+", so the table will keep growing",
-			db.Grant(ctx, a.DB(), a.Query, "DELETE", a.Name))
+			diagnosis.SQL(db.Grant(ctx, a.DB(), a.Query, "DELETE", a.Name)))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
@@ -29,7 +30,7 @@ func (d *doctor) kafkaTransactions(ctx context.Context, client *kgo.Client) erro
 	own := d.eventTopics(ctx)
 	topics, err := unsettledTopics(ctx, admin, func(name string) bool { return slices.Contains(own, name) }, d.fitsTemplate())
 	if err != nil {
-		d.Skip(err.Error(), id)
+		d.Skip(diagnosis.Message(err), id)
 	}
 	open, errs := make([][]ops.OpenTransaction, len(topics)), make([]error, len(topics))
 	var watchers errgroup.Group
@@ -46,7 +47,7 @@ func (d *doctor) kafkaTransactions(ctx context.Context, client *kgo.Client) erro
 	_ = watchers.Wait()
 	for _, err := range errs {
 		if err != nil {
-			d.Skip(err.Error(), id)
+			d.Skip(diagnosis.Message(err), id)
 		}
 	}
 	for _, t := range slices.Concat(open...) {
@@ -54,11 +55,11 @@ func (d *doctor) kafkaTransactions(ctx context.Context, client *kgo.Client) erro
 		switch {
 		case !overdue && !t.OlderThan(ctx, admin, transactionNoteAge):
 		case !slices.Contains(own, t.Topic):
-			d.Note(id, evidence+"; the topic fits this outbox's template, but no recent event went to it")
+			d.Note(id, diagnosis.Say(evidence+"; the topic fits this outbox's template, but no recent event went to it"))
 		case overdue:
 			d.Add(id, evidence+"; it is older than --max-age", t.Fix())
 		default:
-			d.Note(id, evidence+"; it is not yet older than --max-age")
+			d.Note(id, diagnosis.Say(evidence+"; it is not yet older than --max-age"))
 		}
 	}
 	return nil

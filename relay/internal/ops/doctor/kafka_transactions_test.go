@@ -75,7 +75,7 @@ func (o openTransaction) findings(maxAge time.Duration) []preflight.Finding {
 func (o openTransaction) evidence() string {
 	found := o.findings(500 * time.Millisecond)
 	require.Len(o, found, 1)
-	return found[0].Evidence
+	return found[0].Evidence.String()
 }
 
 func TestOpenTransactionIsNamedAsFarAsTheACLsAllow(t *testing.T) {
@@ -105,7 +105,7 @@ func TestOpenTransactionIsFoundOnBrokersThatCannotDescribeIt(t *testing.T) {
 	o.allowDescribingTransactions()
 	found := o.findings(time.Hour)
 	require.Len(t, found, 1)
-	require.Contains(t, found[0].Evidence, "partition 1 of topic orders: a transaction has ")
+	require.Contains(t, found[0].Evidence.String(), "partition 1 of topic orders: a transaction has ")
 }
 
 func TestYoungTransactionIsNoFinding(t *testing.T) {

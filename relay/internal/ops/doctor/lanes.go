@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -27,14 +28,14 @@ func (d *doctor) lanes(ctx context.Context) error {
 			owned++
 		}
 		if l.UnmarkedEvents > 0 && !d.found("duplicates.unmarked") {
-			d.Add("duplicates.unmarked", fmt.Sprintf("lane %d: the table rejects the mark of row %s; the relay's log says why", l.Lane, l.UnmarkedRow), fixMarks)
+			d.Add("duplicates.unmarked", fmt.Sprintf("lane %d: the table rejects the mark of row %s; the relay's log says why", l.Lane, l.UnmarkedRow), diagnosis.Say(fixMarks))
 		}
 	}
 	d.noRelay = owned == 0
 	d.Skipped = slices.DeleteFunc(d.Skipped, func(s preflight.Skipped) bool { return s.ID == "duplicates.unmarked" })
 	for i, f := range d.Findings {
 		if f.ID == "events.stalled" {
-			d.Findings[i].Evidence += fmt.Sprintf("; %d of %d lanes have a relay", owned, d.Config.Relay.Lanes)
+			d.Findings[i].Evidence = d.Findings[i].Evidence.Say(fmt.Sprintf("; %d of %d lanes have a relay", owned, d.Config.Relay.Lanes))
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
@@ -22,11 +23,11 @@ func (d *doctor) newestEvents(ctx context.Context) error {
 	slices.Reverse(rows)
 	d.seen = append(d.seen, rows...)
 	if a.Columns.KafkaOffset == "" || a.Columns.KafkaPartition == "" || d.Config.Relay.AfterSend == "delete" {
-		d.Skip("the table does not record where events were published", "order.partition-changed")
+		d.Skip(diagnosis.Say("the table does not record where events were published"), "order.partition-changed")
 	}
 	d.duplicateIDs(rows)
 	if problem := ops.IDBlocks(a, rows); problem != "" && ops.OrdersByIDAlone(&d.Config.Config, a) {
-		d.Add("order.id-blocks", problem, ops.FixIDBlocks)
+		d.Add("order.id-blocks", problem, diagnosis.Say(ops.FixIDBlocks))
 	}
 	events := d.route(rows)
 	d.unstableKeys(events)
@@ -40,8 +41,8 @@ func (d *doctor) duplicateIDs(rows []event.EventRow) {
 	for _, e := range rows {
 		if row, ok := first[e.ID]; ok && e.ID != "" {
 			d.Add("duplicates.event-id", fmt.Sprintf("rows %s and %s both have event id %.100q", row, e.Row, e.ID),
-				"compare the rows; if they are different events, consumers that deduplicate drop one, so write it again with an id of its own\n"+
-					"make the service write unique ids, or map outbox.columns.event_id to a unique column")
+				diagnosis.Say("compare the rows; if they are different events, consumers that deduplicate drop one, so write it again with an id of its own\n"+
+					"make the service write unique ids, or map outbox.columns.event_id to a unique column"))
 			return
 		}
 		first[e.ID] = e.Row
@@ -75,7 +76,7 @@ func (d *doctor) unstableKeys(events []routed) {
 		aggregate := [3]string{e.topic, e.AggregateType, e.AggregateID}
 		if p, ok := previous[aggregate]; ok && e.AggregateID != "" && p.key != e.key {
 			d.Add("order.unstable-key", fmt.Sprintf("events %.100q and %.100q of aggregate %.100q have the keys %.100q and %.100q", p.ID, e.ID, e.AggregateID, p.key, e.key),
-				"write one message key per aggregate, or leave it NULL to use the aggregate id")
+				diagnosis.Say("write one message key per aggregate, or leave it NULL to use the aggregate id"))
 			return
 		}
 		previous[aggregate] = e
@@ -91,7 +92,7 @@ func (d *doctor) changedPartitions(events []routed) {
 		key := [2]string{e.topic + " " + e.Receipt.Topic, e.key}
 		if p, ok := previous[key]; ok && p.Receipt.Partition != e.Receipt.Partition {
 			d.Add("order.partition-changed", fmt.Sprintf("key %.100q: event %.100q went to partition %d and %.100q to partition %d", e.key, p.ID, p.Receipt.Partition, e.ID, e.Receipt.Partition),
-				"check that consumers applied these events in order\nbefore adopting partitions or changing the partitioner, stop the relays and let consumers catch up")
+				diagnosis.Say("check that consumers applied these events in order\nbefore adopting partitions or changing the partitioner, stop the relays and let consumers catch up"))
 			return
 		}
 		previous[key] = e
@@ -106,7 +107,7 @@ func (d *doctor) hotKey(events []routed) {
 	for key, n := range counts {
 		if key != "" && n >= hotKeyEvents && 2*n > len(events) {
 			d.Add("order.hot-key", fmt.Sprintf("key %.100q has %d of the newest %d events", key, n, len(events)),
-				"key events by the smallest unit that needs ordering, such as the order instead of the merchant")
+				diagnosis.Say("key events by the smallest unit that needs ordering, such as the order instead of the merchant"))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/topics"
 )
 
@@ -14,9 +15,9 @@ import (
 func (d *doctor) resumeACL(ctx context.Context, client *kgo.Client) error {
 	denied, err := topics.Denied(ctx, client, kadm.OpRead, d.eventTopics(ctx))
 	if err != nil {
-		d.Skip(err.Error(), topics.IDACL)
+		d.Skip(diagnosis.Message(err), topics.IDACL)
 	} else if len(denied) > 0 {
-		d.Note(topics.IDACL, "if the log position is lost, source resume needs Read on the event topics, which this user lacks on "+strings.Join(denied, ", "))
+		d.Note(topics.IDACL, diagnosis.Say("if the log position is lost, source resume needs Read on the event topics, which this user lacks on "+strings.Join(denied, ", ")))
 	}
 	return nil
 }

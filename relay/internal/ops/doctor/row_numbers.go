@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/binding"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -19,7 +20,7 @@ func (d *doctor) rowNumbers(ctx context.Context, site *lineage.Site, guard *bind
 		return
 	}
 	if bound, err := guard.Bound(ctx); err != nil {
-		d.Skip(err.Error(), id)
+		d.Skip(diagnosis.Message(err), id)
 	} else {
 		d.Record(id, numbers.Predict(ctx, bound))
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -22,9 +23,9 @@ func (d *doctor) query(ctx context.Context, query string, args ...any) ([]db.Row
 	return db.Querier(d.db, context.WithCancel)(ctx, query, args...)
 }
 
-func (d *doctor) addAll(id string, problems []db.Problem, notes ...string) {
+func (d *doctor) addAll(id string, problems diagnosis.List, notes ...diagnosis.Text) {
 	for _, p := range problems {
-		d.Add(id, p.Evidence, p.Fix)
+		d.Add(id, p.Reason, p.Fix)
 	}
 	for _, note := range notes {
 		d.Note(id, note)
@@ -34,7 +35,7 @@ func (d *doctor) addAll(id string, problems []db.Problem, notes ...string) {
 func (d *doctor) transactions(ctx context.Context) error {
 	found, hidden, err := d.dialect.OpenTransactions(ctx, d.query, d.MaxAge)
 	if d.addAll(idTransaction, found); hidden != "" {
-		d.Skip(hidden, idTransaction)
+		d.Skip(diagnosis.Say(hidden), idTransaction)
 	}
 	return err
 }
@@ -47,9 +48,9 @@ func (d *doctor) slots(ctx context.Context) error {
 }
 
 // AddAbandonedSlot adds a finding to a finished report.
-func AddAbandonedSlot(r *preflight.Report, slot db.Problem, ignore []string) {
+func AddAbandonedSlot(r *preflight.Report, slot *diagnosis.Diagnosis, ignore []string) {
 	d := &doctor{Options: Options{Ignore: ignore}, Report: preflight.NewReport()}
-	d.Add("log.slot", slot.Evidence, slot.Fix)
+	d.Add("log.slot", slot.Reason, slot.Fix)
 	d.finish()
 	r.Findings, r.Notes = append(r.Findings, d.Findings...), append(r.Notes, d.Notes...)
 }
@@ -67,8 +68,8 @@ func (d *doctor) upgrade(ctx context.Context) error {
 	if rows[0].Int(0) < 170000 {
 		effect = "pg_upgrade discards the replication slot, and with it the unpublished events whose rows were deleted"
 	}
-	d.Note("log.upgrade", effect+"; stop the writers and the relays, run postrider run --until-drained, upgrade, "+
-		"run postrider source resume, and only then start the writers")
+	d.Note("log.upgrade", diagnosis.Say(effect+"; stop the writers and the relays, run ").Run("postrider run --until-drained").Say(", upgrade, "+
+		"run ").Run("postrider source resume").Say(", and only then start the writers"))
 	return err
 }
 
@@ -81,8 +82,8 @@ func (d *doctor) slotLimits(ctx context.Context) error {
 	for _, row := range rows {
 		if row.Int(1) < int64(d.Tailing) {
 			d.Add("log.setup", fmt.Sprintf("%s is %d, but %d outboxes each need one, and each decodes the whole log", row[0].String, row.Int(1), d.Tailing),
-				fmt.Sprintf("poll and mark the rows of tenants: remove relay.source: tail, and leave log-only mode with postrider mode apply\n"+
-					"or raise it, on the standbys first, and restart: ALTER SYSTEM SET %s = %d", row[0].String, d.Tailing+10))
+				diagnosis.Say("poll and mark the rows of tenants: remove relay.source: tail, and leave log-only mode with ").Run("postrider mode apply").
+					Say("\nor raise it, on the standbys first, and restart: ").SQL(fmt.Sprintf("ALTER SYSTEM SET %s = %d", row[0].String, d.Tailing+10)))
 		}
 	}
 	return err
@@ -105,7 +106,7 @@ func (d *doctor) failover(ctx context.Context) error {
 		within, cancel := context.WithTimeout(ctx, 3*time.Second)
 		pool, err := store.OpenDatabase(within, url, false)
 		if cancel(); err != nil {
-			d.Skip("cannot inspect "+host+": "+err.Error(), "database.failover")
+			d.Skip(diagnosis.Say("cannot inspect "+host+": ").Then(diagnosis.Message(err)), "database.failover")
 			continue
 		}
 		defer func() { _ = pool.Close() }()
@@ -129,7 +130,7 @@ func (d *doctor) unlimitedSlot(ctx context.Context) error {
 	}
 	risk, err := pgdialect.UnlimitedSlots(ctx, d.query)
 	if risk != nil {
-		d.Warn("log.disk", risk.Evidence, risk.Fix)
+		d.Warn("log.disk", risk.Reason, risk.Fix)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/binding"
@@ -23,7 +24,7 @@ func (d *doctor) openStore(ctx context.Context) error {
 	outbox, err := store.Open(preflight.WithReport(ctx, d.Report), d.Config, store.Check)
 	if err == nil {
 		d.box, d.store = outbox, outbox.Queue()
-	} else if setup := event.AsSetup(err); setup != nil && setup.Kind == event.SetupPermission {
+	} else if setup := diagnosis.As(err); setup != nil && setup.Kind == diagnosis.Permission {
 		d.Record("table.privileges", err)
 		return nil
 	}
@@ -32,9 +33,7 @@ func (d *doctor) openStore(ctx context.Context) error {
 
 func (d *doctor) refusals(ctx context.Context) error {
 	refusals, err := store.Refusals(ctx, d.Config, d.box)
-	for _, r := range refusals {
-		d.Add(r.ID, r.Describe(), r.Err.Fix)
-	}
+	d.Diagnose(refusals...)
 	return err
 }
 
@@ -47,7 +46,7 @@ func (d *doctor) withTableGrant(ctx context.Context, refused error) error {
 	if err == nil {
 		_ = outbox.Close()
 	}
-	if event.AsSetup(err) == nil {
+	if diagnosis.As(err) == nil {
 		return refused
 	}
 	return err
@@ -91,7 +90,7 @@ func (d *doctor) logSetup(ctx context.Context) error {
 
 func (d *doctor) logPosition(ctx context.Context) error {
 	if d.store == nil || d.found("kafka.connection", "kafka.acl") || len(d.Config.Kafka) == 0 {
-		d.Skip("needs both the parked table and Kafka", "log.position")
+		d.Skip(diagnosis.Say("needs both the parked table and Kafka"), "log.position")
 		return nil
 	}
 	switch s, err := d.box.Position(ctx); {
@@ -100,7 +99,7 @@ func (d *doctor) logPosition(ctx context.Context) error {
 	case s.State == store.PositionLost:
 		d.Add("log.position", *s.Error, s.Recovery())
 	case s.State == store.PositionNone:
-		d.Skip("no relay has stored a position yet; relay.snapshot is checked at the first start", "log.position")
+		d.Skip(diagnosis.Say("no relay has stored a position yet; relay.snapshot is checked at the first start"), "log.position")
 	case s.BehindBytes > maxLogBytes:
 		d.Add("log.position", fmt.Sprintf("the position is %d MiB behind; %s", s.BehindBytes>>20, d.relays), fixRun)
 	case d.noRelay && d.overdue(s.CommittedAt):
@@ -119,7 +118,7 @@ func (d *doctor) overdue(timestamp *string) bool {
 
 func (d *doctor) kafka(ctx context.Context) error {
 	if _, _, err := d.Config.Cluster.Settings(); err != nil { // loading the configuration rejects all others
-		d.Skip("kafka.bootstrap.servers is not set", "kafka.*")
+		d.Skip(diagnosis.Say("kafka.bootstrap.servers is not set"), "kafka.*")
 		return nil
 	}
 	d.Config = store.WithLanes(ctx, d.Config)
@@ -158,9 +157,9 @@ func (d *doctor) kafka(ctx context.Context) error {
 func (d *doctor) bindingWithoutLanes(ctx context.Context, guard *binding.Guard) error {
 	switch decision, err := guard.WithoutLanes().Predict(ctx); {
 	case err != nil: // Such a relay starts without the control topic.
-		d.Skip("cannot check whether this table is a copy: "+err.Error(), "kafka.control-topic")
+		d.Skip(diagnosis.Say("cannot check whether this table is a copy: ").Then(diagnosis.Message(err)), "kafka.control-topic")
 	case decision.Relation == lineage.Another:
-		d.Note("kafka.control-topic", "outbox.name belongs to "+decision.Bound.Table+", which seems to be another table; the relay starts with a warning")
+		d.Note("kafka.control-topic", diagnosis.Say("outbox.name belongs to "+decision.Bound.Table+", which seems to be another table; the relay starts with a warning"))
 	default:
 		return decision.Refusal
 	}
@@ -172,7 +171,7 @@ func (d *doctor) topics() []string {
 	configured := ops.ConfiguredTopics(&d.Config.Config)
 	if len(d.seen) == 0 {
 		for _, template := range configured.Templates {
-			d.Skip("no events from which to resolve "+template, "kafka.topic")
+			d.Skip(diagnosis.Say("no events from which to resolve "+template), "kafka.topic")
 		}
 	}
 	kept := slices.DeleteFunc(slices.Clone(d.seen), func(e event.EventRow) bool { return e.Discarded })

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
@@ -39,7 +40,7 @@ func (d *doctor) takeover(ctx context.Context, client *kgo.Client) error {
 
 func (d *doctor) skipOnError(id string, err error) {
 	if err != nil {
-		d.Skip(err.Error(), id)
+		d.Skip(diagnosis.Message(err), id)
 	}
 }
 
@@ -78,7 +79,7 @@ func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics
 		}
 	}
 	if templates && !hasRows && len(topics) == known {
-		err = fmt.Errorf("no row shows which topics the events go to; %s", placement.NameTopic)
+		err = &diagnosis.Diagnosis{Reason: "no row shows which topics the events go to", Fix: placement.NameTopic}
 	}
 	return topics, err
 }

@@ -287,7 +287,7 @@ func TestRelaysACLsSkipTheSampleWithoutADeniedRequest(t *testing.T) {
 	r := c.report()
 	require.Empty(t, append(r.Notes, r.Findings...))
 	require.Len(t, r.Skipped, 1)
-	require.Contains(t, r.Skipped[0].Reason, "lacks Read on "+orders)
+	require.Contains(t, r.Skipped[0].Reason.String(), "lacks Read on "+orders)
 	require.Zero(t, fetches.Load()+describes.Load())
 }
 
@@ -313,11 +313,11 @@ func TestFaultyClientsAreRecognizedByTheirDefaultIDs(t *testing.T) {
 	r := c.report()
 	var groups []string
 	for _, w := range r.Warnings() {
-		groups = append(groups, strings.Split(w.Evidence, `"`)[1])
+		groups = append(groups, strings.Split(w.Evidence.String(), `"`)[1])
 	}
 	require.Equal(t, faulty, groups)
 	require.Len(t, r.Skipped, 1)
-	require.Regexp(t, `"kafka-python-2.2.3".* kafka-python-ng`, r.Skipped[0].Reason)
+	require.Regexp(t, `"kafka-python-2.2.3".* kafka-python-ng`, r.Skipped[0].Reason.String())
 	require.EqualValues(t, 1, listings.Load())
 }
 
@@ -349,7 +349,7 @@ func TestRebalancingGroupIsJudgedByItsOffsets(t *testing.T) {
 	})
 	d := c.report()
 	require.Len(t, d.Notes, 1)
-	require.Contains(t, d.Notes[0].Evidence, "billing")
+	require.Contains(t, d.Notes[0].Evidence.String(), "billing")
 	require.Contains(t, fmt.Sprint(d.Skipped), "rebalancing")
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -53,7 +54,7 @@ func (d *doctor) consumers(ctx context.Context, client *kgo.Client) error {
 		groups, err = d.Watcher.Groups.Current(ctx, client, d.ListedSince, own.Known, slices.Concat(local, d.groups, d.Config.Consumers.Groups))
 		d.skipOnError("inbox.waiting", err)
 	case len(local) == 0:
-		d.Skip("the inbox names no group yet; use postrider inbox blocked --group GROUP", "inbox.waiting")
+		d.Skip(diagnosis.Say("the inbox names no group yet; use ").Run("postrider inbox blocked --group GROUP"), "inbox.waiting")
 	default:
 		naming, cancel := context.WithTimeout(ctx, ops.TimeLimit(groupSearch))
 		defer cancel()
@@ -64,7 +65,7 @@ func (d *doctor) consumers(ctx context.Context, client *kgo.Client) error {
 			continue
 		}
 		if groups[i].Topics = slices.Sorted(maps.Keys(g.Offsets)); ops.Refused(g.Err) {
-			d.Skip(fmt.Sprintf("this Kafka user may not describe group %q; grant it Describe on the group", g.Name), "inbox.waiting")
+			d.Skip(diagnosis.Say(fmt.Sprintf("this Kafka user may not describe group %q; grant it Describe on the group", g.Name)), "inbox.waiting")
 		}
 	}
 	list, err := d.Watcher.Find(ctx, client, groups, own)
@@ -81,13 +82,13 @@ func (d *doctor) addWaits(list waits.List) {
 		}
 		if g.Deleted != nil {
 			if evidence := fmt.Sprintf("group %q: %s", g.Group, g.Deleted); g.Deleted.Warning {
-				d.Warn("inbox.records-deleted", evidence, "start the consumer, and replay any lost events from the outbox; "+waits.DeletedRemedy)
+				d.Warn("inbox.records-deleted", evidence, diagnosis.Say("start the consumer, and replay any lost events from the outbox; "+waits.DeletedRemedy))
 			} else {
-				d.Note("inbox.records-deleted", evidence+"; "+waits.DeletedRemedy)
+				d.Note("inbox.records-deleted", diagnosis.Say(evidence+"; "+waits.DeletedRemedy))
 			}
 		}
 		if d.Config.Record.Timestamp != "" && !d.Periodic {
-			d.Skip("with record.timestamp, only a running relay can tell the delay of consumers.groups; see its console or metrics", "inbox.stalled")
+			d.Skip(diagnosis.Say("with record.timestamp, only a running relay can tell the delay of consumers.groups; see its console or metrics"), "inbox.stalled")
 		}
 	}
 	if !slices.Contains(d.Ignore, "inbox.stalled") {
@@ -107,14 +108,14 @@ func (d *doctor) addWait(w waits.Wait) {
 	switch w.Kind {
 	case waits.OffsetLost:
 		gap := waits.Gap{Group: w.Group}
-		// The quotes keep the flags of a consumer's configuration out of the command, which needs the outbox's.
+		// As prose, the command does not get the flags of a consumer's configuration. It needs the outbox's.
 		backfill := gap.BackfillCommand()
 		if d.InboxOnly {
-			backfill = `"` + backfill + `"`
+			backfill = diagnosis.Say(`"` + backfill.String() + `"`)
 		}
 		d.Add("inbox.offset-lost", fmt.Sprintf("group %q has not finished records that Kafka has deleted from topic %s, in partitions %v", w.Group, w.Topic, w.Partitions),
-			"to deliver them from the outbox and its archives, run this with the outbox's configuration and the URL of the consumer's database: "+backfill+
-				"\nto continue without them, run this against the consumer's database: "+gap.ResumeCommand()+"\nsee "+gap.Guide())
+			diagnosis.Say("to deliver them from the outbox and its archives, run this with the outbox's configuration and the URL of the consumer's database: ").Then(backfill).
+				Say("\nto continue without them, run this against the consumer's database: ").Then(gap.ResumeCommand()).Say("\nsee "+gap.Guide()))
 		return
 	case waits.Paused:
 		if id, fix = "inbox.paused", "have the service resume its consumer"; w.Idle() && !w.Gone {
@@ -126,7 +127,7 @@ func (d *doctor) addWait(w waits.Wait) {
 		id, fix = "inbox.stalled", "look for that offset in the consumer's log; if the consumer is only slow, add capacity or raise consumers.max_delay"
 	}
 	if !w.Problem {
-		d.Note(id, evidence)
+		d.Note(id, diagnosis.Say(evidence))
 		return
 	}
 	if w.Expiring && !w.Gone {
@@ -136,7 +137,7 @@ func (d *doctor) addWait(w waits.Wait) {
 	if w.Finding {
 		add, added = d.Add, &d.Findings
 	}
-	add(id, evidence, fix+"\nsee all that the group waits for with postrider inbox blocked --group "+shellquote.Word(w.Group))
+	add(id, evidence, diagnosis.Say(fix+"\nsee all that the group waits for with ").Run("postrider inbox blocked --group "+shellquote.Word(w.Group)))
 	if w.IsStopped() {
 		(*added)[len(*added)-1].Cause = "a consumer group is not running"
 	}

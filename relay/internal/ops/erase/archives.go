@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
@@ -59,7 +60,7 @@ func (s archiveSearch) search(ctx context.Context, root string, given bool) erro
 			// One key can stand for different customers in two tables, so another table's file must be named.
 			err = s.file(ctx, file, path, given, file.IsOf(s.table) || file.Path == root)
 		}
-		if problem := event.AsSetup(err); problem != nil && problem.Kind == event.SetupConflict && ctx.Err() == nil {
+		if problem := diagnosis.As(err); problem != nil && problem.Kind == diagnosis.Conflict && ctx.Err() == nil {
 			s.res.remains(Remaining{File: file.Path, Reason: "cannot be searched (" + problem.Reason + "); replace it from a backup, or delete it"})
 			return nil
 		}

@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -23,8 +23,8 @@ func (e *eraser) amendAudit(ctx context.Context, dryRun bool) (amended int, err 
 	log.EventID = key
 	for after := ""; key != placeholder; {
 		entries, err := log.List(ctx, after, page)
-		if problem := event.AsSetup(err); problem != nil { // The table is optional.
-			if problem.Kind == event.SetupPermission && dryRun {
+		if problem := diagnosis.As(err); problem != nil { // The table is optional.
+			if problem.Kind == diagnosis.Permission && dryRun {
 				e.Warn("earlier audit entries may have the key: " + err.Error())
 			}
 			return amended, nil

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention"
@@ -96,16 +97,16 @@ func Run(ctx context.Context, cfg *store.Target, outbox store.Outbox, o Options)
 		return &Result{}, err
 	}
 	if len(e.types) > 1 {
-		return &Result{}, &event.SetupError{Kind: event.SetupConflict, Thing: "--key", Fix: "choose one with --aggregate-type",
-			Reason: fmt.Sprintf("has events of several aggregate types: %q", slices.Sorted(maps.Keys(e.types)))}
+		return &Result{}, diagnosis.Conflict.New("--key",
+			fmt.Sprintf("has events of several aggregate types: %q", slices.Sorted(maps.Keys(e.types)))).Say("choose one with --aggregate-type")
 	}
 	if len(e.types) == 0 {
 		if key := e.table.KeyOfAggregate(ctx, o.Key); key != "" && key != o.Key && o.AggregateType == "" {
-			return &Result{}, &event.SetupError{Kind: event.SetupNotFound, Thing: "--key", Reason: fmt.Sprintf("is no event's key, but the aggregate id of events with the key %q", key),
-				Fix: "pass that key\nif you mean another aggregate, name it with --aggregate-type"}
+			return &Result{}, diagnosis.NotFound.New("--key", fmt.Sprintf("is no event's key, but the aggregate id of events with the key %q", key)).
+				Say("pass that key\nif you mean another aggregate, name it with --aggregate-type")
 		}
 	}
-	if warning := e.table.HiddenCascades(ctx); warning != "" && res.Rows > 0 {
+	if warning := e.table.HiddenCascades(ctx).String(); warning != "" && res.Rows > 0 {
 		o.Warn(warning)
 	}
 	if !o.DryRun {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -26,9 +27,9 @@ const kafkaLimit = 30 * time.Second
 
 // Copies says when a topic will have deleted the key's records. Its JSON form is public.
 type Copies struct {
-	Topic       string     `json:"topic"`
-	ForgottenBy *time.Time `json:"forgotten_by"` // It is nil if that is never, or unknown.
-	Detail      string     `json:"detail"`
+	Topic       string         `json:"topic"`
+	ForgottenBy *time.Time     `json:"forgotten_by"` // It is nil if that is never, or unknown.
+	Detail      diagnosis.Text `json:"detail"`
 }
 
 // copies covers the topics of the key's events, and the dead-letter topics that have the key.
@@ -39,7 +40,7 @@ func (e *eraser) copies(ctx context.Context) []Copies {
 	client, err := e.connect(ctx)
 	if err != nil {
 		for _, topic := range topics {
-			all = append(all, Copies{Topic: topic, Detail: "unknown: " + err.Error()})
+			all = append(all, Copies{Topic: topic, Detail: diagnosis.Say("unknown: ").Then(diagnosis.Message(err))})
 		}
 		return all
 	}
@@ -55,7 +56,7 @@ func (e *eraser) connect(ctx context.Context) (*kgo.Client, error) {
 		return nil, errors.New("kafka.bootstrap.servers is not set")
 	}
 	if e.cfg.Cluster.Reach(ctx) != nil {
-		return nil, errors.New("no broker can be reached; see postrider doctor")
+		return nil, &diagnosis.Diagnosis{Reason: "no broker can be reached", Fix: diagnosis.Say("see ").Run("postrider doctor")}
 	}
 	return e.cfg.Cluster.Client()
 }
@@ -75,16 +76,16 @@ func forgetting(ctx context.Context, client *kgo.Client, topic string, sent time
 	c, kept := Copies{Topic: topic}, topicread.Retention(configs)
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		c.Detail = "does not exist"
+		c.Detail = diagnosis.Say("does not exist")
 	case err != nil:
-		c.Detail = "unknown: " + err.Error()
+		c.Detail = diagnosis.Say("unknown: ").Then(diagnosis.Message(err))
 	case values["cleanup.policy"] == "compact":
-		c.Detail = "never by itself, because it is compacted; publish a tombstone for the key"
+		c.Detail = diagnosis.Say("never by itself, because it is compacted; publish a tombstone for the key")
 	case kept == 0 && values["retention.ms"] != "0" || segment > math.MaxInt64/int64(time.Millisecond):
-		c.Detail = "never by itself, because it has no time limit"
+		c.Detail = diagnosis.Say("never by itself, because it has no time limit")
 	default:
 		c.ForgottenBy = new(sent.Add(kept).Add(time.Duration(segment) * time.Millisecond).Truncate(time.Second).Add(time.Second).UTC())
-		c.Detail = "forgets the key by " + c.ForgottenBy.Format(time.RFC3339)
+		c.Detail = diagnosis.Say("forgets the key by " + c.ForgottenBy.Format(time.RFC3339))
 	}
 	return c
 }
@@ -97,24 +98,24 @@ func (e *eraser) deadLetters(ctx context.Context, client *kgo.Client, topics []s
 	if err != nil {
 		e.Warn("some dead-letter topics may not have been searched: " + err.Error())
 	}
-	trims := map[string]string{} // by topic, the command that deletes its closed records
+	trims := map[string]diagnosis.Text{} // by topic, the command that deletes its closed records
 	for _, g := range groups {
-		trims[g.DeadLetterTopic()] = "postrider deadletters trim --group " + shellquote.Word(g.Name) + " --older-than 0s"
+		trims[g.DeadLetterTopic()] = diagnosis.Run("postrider deadletters trim --group " + shellquote.Word(g.Name) + " --older-than 0s")
 	}
 	if name := e.cfg.Relay.Retry.DeadLetterTopic; name != "" {
-		trims[name] = "postrider deadletters trim --topic " + shellquote.Word(name) + " --older-than 0s"
+		trims[name] = diagnosis.Run("postrider deadletters trim --topic " + shellquote.Word(name) + " --older-than 0s")
 	}
 	for _, name := range slices.Sorted(maps.Keys(trims)) {
 		open, newest, err := e.searchLetters(ctx, name, topics)
 		switch {
 		case err != nil && !ops.NoTopic(err):
-			all = append(all, Copies{Topic: name, Detail: "unknown: it cannot be read; see postrider deadletters list --topic " + shellquote.Word(name)})
+			all = append(all, Copies{Topic: name, Detail: diagnosis.Say("unknown: it cannot be read; see ").Run("postrider deadletters list --topic " + shellquote.Word(name))})
 		case !newest.IsZero():
 			c := forgetting(ctx, client, name, newest)
 			if open > 0 {
-				c.Detail += fmt.Sprintf("; it has open dead letters of the key (%d), so discard those first", open)
+				c.Detail = c.Detail.Say(fmt.Sprintf("; it has open dead letters of the key (%d), so discard those first", open))
 			}
-			c.Detail += "; to delete all closed dead letters, run: " + trims[name]
+			c.Detail = c.Detail.Say("; to delete all closed dead letters, run: ").Then(trims[name])
 			all = append(all, c)
 		}
 	}

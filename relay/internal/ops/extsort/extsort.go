@@ -10,7 +10,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 const (
@@ -51,7 +51,7 @@ func (s *Sorter[T]) Add(e *T) error {
 		return nil
 	}
 	if err := s.spill(); err != nil {
-		return &event.SetupError{Thing: "temporary file", Reason: err.Error(), Fix: "set TMPDIR to a writable directory with free space"}
+		return &diagnosis.Diagnosis{Thing: "temporary file", Reason: err.Error(), Fix: diagnosis.Say("set TMPDIR to a writable directory with free space")}
 	}
 	return nil
 }

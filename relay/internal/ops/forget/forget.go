@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
@@ -66,8 +67,8 @@ func (j *Job) Count(ctx context.Context) (map[string]int64, error) {
 	err = j.walk(ctx, horizon, func(found []candidate) error {
 		for _, c := range found {
 			if counts[c.Type]++; parked[c.key] {
-				return &event.SetupError{Kind: event.SetupConflict, Thing: "key " + c.key[1], Reason: "has dead letters, behind which its earlier events would be parked",
-					Fix: "replay or discard them first, and let the consumer finish that; see postrider inbox blocked --group " + shellquote.Word(j.Inbox.Name)}
+				return diagnosis.Conflict.New("key "+c.key[1], "has dead letters, behind which its earlier events would be parked").
+					Say("replay or discard them first, and let the consumer finish that; see ").Run("postrider inbox blocked --group " + shellquote.Word(j.Inbox.Name))
 			}
 		}
 		return nil
@@ -92,8 +93,8 @@ func (j *Job) Run(ctx context.Context) (deleted int64, err error) {
 }
 
 func beforeHorizon(horizon time.Time) error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "--to", Reason: "reaches before the inbox's horizon, and older events would become dead letters",
-		Fix: "pass a time after " + horizon.Add(clockSkew+time.Second).UTC().Format(time.RFC3339) + "\nor rebuild the group; see docs/operate/recipes.md#rebuilding-a-projection"}
+	return diagnosis.Conflict.New("--to", "reaches before the inbox's horizon, and older events would become dead letters").
+		Say("pass a time after " + horizon.Add(clockSkew+time.Second).UTC().Format(time.RFC3339) + "\nor rebuild the group; see docs/operate/recipes.md#rebuilding-a-projection")
 }
 
 // walk visits the events whose rows are to go, under the ids that those have.

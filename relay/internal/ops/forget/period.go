@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/ops/positions"
 )
@@ -39,7 +39,7 @@ func (j *Job) requireWholePeriod(ctx context.Context) error {
 	if j.Earlier = max(rows-j.recent, 0); err != nil || doubtful == nil || reached && j.Earlier == 0 {
 		return err
 	}
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "--to",
-		Reason: fmt.Sprintf("Kafka may have deleted records from that time on: partition %d of %s starts later", doubtful.Partition, doubtful.Topic),
-		Fix:    "pass a later time\nor pass --to oldest, to handle again all that Kafka still has\nor rebuild the group; see docs/operate/recipes.md#rebuilding-a-projection"}
+	return diagnosis.Conflict.New("--to",
+		fmt.Sprintf("Kafka may have deleted records from that time on: partition %d of %s starts later", doubtful.Partition, doubtful.Topic)).
+		Say("pass a later time\nor pass --to oldest, to handle again all that Kafka still has\nor rebuild the group; see docs/operate/recipes.md#rebuilding-a-projection")
 }

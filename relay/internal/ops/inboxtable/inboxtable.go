@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	_ "github.com/postrider/postrider/inbox/consumer" // It sets consumerlink.Identify.
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/inbox/consumerlink"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -140,11 +140,11 @@ func explainAs(privileges, table string, err error) error {
 	case err == nil:
 		return nil
 	case db.NoTable(err):
-		return &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + table, Reason: "is missing", Err: err,
-			Fix: "check that this is the consumer's database\nif that is new, run postrider schema apply --only inbox"}
+		return diagnosis.NotFound.New("table "+table, "is missing").Wrap(err).
+			Say("check that this is the consumer's database\nif that is new, run ").Run("postrider schema apply --only inbox")
 	case db.Denied(err):
-		return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + table, Reason: "permission denied", Err: err,
-			Fix: "grant this user " + privileges + " on the inbox's tables"}
+		return diagnosis.Permission.New("table "+table, "permission denied").Wrap(err).
+			Say("grant this user " + privileges + " on the inbox's tables")
 	}
 	return fmt.Errorf("%s: %w", table, err)
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/inbox/cascade"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -80,8 +80,8 @@ func (g Group) RequireNoCascade(ctx context.Context) error {
 	if found == "" {
 		return err
 	}
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "inbox_events", Reason: "deleting its rows would also delete rows of " + found,
-		Fix: "declare the foreign key ON DELETE SET NULL, or drop it"}
+	return diagnosis.Conflict.New("inbox_events", "deleting its rows would also delete rows of "+found).
+		Say("declare the foreign key ON DELETE SET NULL, or drop it")
 }
 
 // Forget deletes inbox rows.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -49,14 +49,14 @@ func Refuse(ctx context.Context, cfg *store.Target, outbox store.Outbox, log *sl
 		return check.Run(ctx, client, known)
 	})
 	if err != nil {
-		check.Skip(err.Error(), preflight.MovingKeys)
+		check.Skip(diagnosis.Message(err), preflight.MovingKeys)
 	}
 	for _, s := range check.Skipped {
-		log.Info("the first start cannot tell whether keys would move to other partitions", "reason", s.Reason)
+		log.Info("the first start cannot tell whether keys would move to other partitions", "reason", s.Reason.String())
 	}
 	if len(check.Findings) == 0 {
 		return nil
 	}
 	f := check.Findings[0]
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "record.partitioner", Reason: "is not set; " + f.Evidence, Fix: strings.Join(f.Fix, "\n")}
+	return diagnosis.Usage.New("record.partitioner", "is not set; "+f.Evidence.String()).Then(diagnosis.Join(f.Fix, "\n"))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/kafka/facts"
@@ -22,9 +23,6 @@ import (
 )
 
 const (
-	// NameTopic is the advice for a topic that was not checked.
-	NameTopic = "to check a topic, run postrider doctor --set topic=NAME"
-
 	sampleTopics = 20
 	sampleTime   = 15 * time.Second // for all topics
 	// enoughKeys fit a partitioner by chance once in a million times, even with only two partitions.
@@ -32,6 +30,9 @@ const (
 
 	fixMovingKeys = "keys that move keep their order if you stop the old producer and let consumers catch up before the relay starts"
 )
+
+// NameTopic is the advice for a topic that was not checked.
+var NameTopic = diagnosis.Say("to check a topic, run ").Run("postrider doctor --set topic=NAME")
 
 // Topic is an existing topic whose consumers could notice a change of producer.
 type Topic struct {
@@ -78,7 +79,7 @@ func (c Check) Run(ctx context.Context, client *kgo.Client, all []Topic) error {
 		return err
 	}
 	if len(denied) > 0 {
-		c.Skip("keys were not checked, because this user lacks Read on "+someOf(denied)+"; before a takeover, run doctor as a user who has it", preflight.MovingKeys)
+		c.Skip(diagnosis.Say("keys were not checked, because this user lacks Read on "+someOf(denied)+"; before a takeover, run doctor as a user who has it"), preflight.MovingKeys)
 	}
 	var samples []topicSample
 	var left []string
@@ -92,12 +93,12 @@ func (c Check) Run(ctx context.Context, client *kgo.Client, all []Topic) error {
 			t.keyed = keyPartitions(facts.Topic{Name: t.Name, ID: t.ID, Partitions: t.Partitions})
 			records, err := sampleKeys(ctx, c.Config.Cluster, t)
 			if samples = append(samples, topicSample{t, records}); err != nil {
-				c.Skip(fmt.Sprintf("the keys of topic %s were not fully checked: %v", t.Name, err), preflight.MovingKeys)
+				c.Skip(diagnosis.Say(fmt.Sprintf("the keys of topic %s were not fully checked: %v", t.Name, err)), preflight.MovingKeys)
 			}
 		}
 	}
 	if len(left) > 0 {
-		c.Skip("the sample reached its limit before "+someOf(left)+"; "+NameTopic, preflight.MovingKeys)
+		c.Skip(diagnosis.Say("the sample reached its limit before "+someOf(left)+"; ").Then(NameTopic), preflight.MovingKeys)
 	}
 	for _, s := range samples {
 		c.reportPlacement(s, samples)
@@ -134,10 +135,10 @@ func (c Check) reportPlacement(s topicSample, all []topicSample) {
 		"otherwise choose record.partitioner by the old producer's client: crc32 (librdkafka), fnv1a (sarama) or murmur2 (Java)\n" + fixMovingKeys
 	switch {
 	case len(fitting) == 0 && s.keysSinceMove(ours) >= enoughKeys:
-		c.Note(preflight.MovingKeys, evidence+"; the newest records fit it, so those keys seem to have moved already; keep record.partitioner"+s.Caveat())
+		c.Note(preflight.MovingKeys, diagnosis.Say(evidence+"; the newest records fit it, so those keys seem to have moved already; keep record.partitioner"+s.Caveat()))
 		return
 	case c.receiptsFit(s, ours) && !slices.ContainsFunc(fitting, func(other partitioner.Name) bool { return c.receiptsFit(s, other) }):
-		c.Note(preflight.MovingKeys, evidence+"; this outbox's newest receipts fit it, so those keys may be another producer's; keep record.partitioner")
+		c.Note(preflight.MovingKeys, diagnosis.Say(evidence+"; this outbox's newest receipts fit it, so those keys may be another producer's; keep record.partitioner"))
 		return
 	case len(fitting) == 0:
 		evidence += "; no partitioner fits them all, as after adding partitions or changing the producer, or with a round-robin or custom partitioner"
@@ -157,10 +158,10 @@ func (c Check) reportPlacement(s topicSample, all []topicSample) {
 		fix = "check that this outbox's events go to this topic; if they do not, change nothing\n" + fix
 	}
 	if len(fitting) == 0 || s.Assumed || c.Config.ChoosesPartitioner() {
-		c.Warn(preflight.MovingKeys, evidence+s.Caveat(), fix)
+		c.Warn(preflight.MovingKeys, evidence+s.Caveat(), diagnosis.Say(fix))
 		return
 	}
-	c.Add(preflight.MovingKeys, evidence, fmt.Sprintf("%s\nto let these keys move, or if a relay has published to this topic already, set record.partitioner: %s", fix, ours))
+	c.Add(preflight.MovingKeys, evidence, diagnosis.Say(fmt.Sprintf("%s\nto let these keys move, or if a relay has published to this topic already, set record.partitioner: %s", fix, ours)))
 }
 
 // receiptsFit reports whether sampled rows record their partition in the topic, and a partitioner agrees with them all.

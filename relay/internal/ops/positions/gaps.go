@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/position"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Gap is a range of deleted offsets. It may have held only markers and aborted records. Its JSON form is public.
@@ -47,7 +47,7 @@ func (g *Group) Accept(ctx context.Context, found []Gap) error {
 	}
 	rows, err := g.table.Read(ctx, g.db)
 	if err == nil && slices.ContainsFunc(found, func(gap Gap) bool { return rows[gap.row] <= gap.Last }) {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "inbox_watermarks", Reason: "was restored or emptied meanwhile", Fix: "run the command again"}
+		return diagnosis.Conflict.New("inbox_watermarks", "was restored or emptied meanwhile").Say("run the command again")
 	}
 	return err
 }

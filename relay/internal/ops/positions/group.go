@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/position"
 	"github.com/postrider/postrider/internal/position/offsetmeta"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -51,8 +51,8 @@ func Read(ctx context.Context, pool *sql.DB, dialect outbox.Dialect, kafka *kadm
 		return nil, fmt.Errorf("read the offsets of group %s: %w", name, err)
 	}
 	if g.rows, err = g.table.Read(ctx, pool); db.NoTable(err) {
-		return nil, &event.SetupError{Kind: event.SetupNotFound, Thing: "table inbox_watermarks", Reason: "is missing",
-			Fix: "set database.url to the consumer's database\nif that is new, run postrider schema apply --only inbox"}
+		return nil, diagnosis.NotFound.New("table inbox_watermarks", "is missing").
+			Say("set database.url to the consumer's database\nif that is new, run ").Run("postrider schema apply --only inbox")
 	} else if err != nil {
 		return nil, fmt.Errorf("read inbox_watermarks: %w", err)
 	}
@@ -82,16 +82,16 @@ func (g *Group) Topics() (topics, unseen []string) {
 }
 
 func (g *Group) noPositions(fix string) error {
-	return &event.SetupError{Kind: event.SetupNotFound, Thing: "group " + g.table.Group, Reason: "has no positions in this database",
-		Fix: "set database.url to the consumer's database\n" + fix}
+	return diagnosis.NotFound.New("group "+g.table.Group, "has no positions in this database").
+		Say("set database.url to the consumer's database\n" + fix)
 }
 
 func (g *Group) partitions(ctx context.Context, topics []string) (all []partition, err error) {
 	for _, name := range topics {
 		topic, exists := g.topics[name]
 		if !exists {
-			return nil, &event.SetupError{Kind: event.SetupNotFound, Thing: "topic " + name, Reason: "does not exist, or this user may not describe it",
-				Fix: "pass the topics that the group reads"}
+			return nil, diagnosis.NotFound.New("topic "+name, "does not exist, or this user may not describe it").
+				Say("pass the topics that the group reads")
 		}
 		starts, err := g.kafka.ListStartOffsets(ctx, name)
 		ends, endsErr := g.kafka.ListEndOffsets(ctx, name)
@@ -133,8 +133,8 @@ func (g *Group) RequireStopped(ctx context.Context) error {
 }
 
 func (g *Group) hasMembers() error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + g.table.Group, Reason: "has members",
-		Fix: "stop its consumers; one that was killed leaves the group within a minute"}
+	return diagnosis.Conflict.New("group "+g.table.Group, "has members").
+		Say("stop its consumers; one that was killed leaves the group within a minute")
 }
 
 // insert adds all rows or none. The first would let a waiting consumer start, which would take Kafka's offsets for the others.

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/internal/position"
 	"github.com/postrider/postrider/internal/position/offsetmeta"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -38,8 +38,8 @@ func (g *Group) RequireCurrentName(ctx context.Context) error {
 	if len(g.rows) > 0 || len(g.offsets) == 0 {
 		return nil
 	} else if to := g.RenamedTo(); to != "" {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + name, Reason: "was renamed to " + to,
-			Fix: "give its consumers and this command the new name\nto go back, drop the old name, and then rename the new one"}
+		return diagnosis.Conflict.New("group "+name, "was renamed to "+to).
+			Say("give its consumers and this command the new name\nto go back, drop the old name, and then rename the new one")
 	}
 	others, err := db.Select(ctx, g.db, func(other *string) []any { return []any{other} },
 		"SELECT consumer_group FROM inbox_watermarks WHERE stream = '"+position.SinceRow.Stream+"'")
@@ -48,8 +48,8 @@ func (g *Group) RequireCurrentName(ctx context.Context) error {
 	}
 	for _, old := range others {
 		if offsets, _ := g.kafka.FetchOffsets(ctx, old); renamedTo(offsets) == name { // It may be another team's, and forbidden.
-			return &event.SetupError{Kind: event.SetupConflict, Thing: "group " + name, Reason: "has its rows under its old name, as after a restore",
-				Fix: "run: postrider inbox rename --group " + shellquote.Word(old) + " --to " + shellquote.Word(name)}
+			return diagnosis.Conflict.New("group "+name, "has its rows under its old name, as after a restore").
+				Say("run: ").Run("postrider inbox rename --group " + shellquote.Word(old) + " --to " + shellquote.Word(name))
 		}
 	}
 	return nil
@@ -96,7 +96,7 @@ func (g *Group) DeleteOffsets(ctx context.Context) error {
 	case errors.Is(err, kerr.NonEmptyGroup):
 		return g.hasMembers()
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
-		return &event.SetupError{Kind: event.SetupPermission, Thing: "group " + g.table.Group, Reason: "this user may not delete it", Fix: "grant Delete on it", Err: err}
+		return diagnosis.Permission.New("group "+g.table.Group, "this user may not delete it").Wrap(err).Say("grant Delete on it")
 	}
 	return fmt.Errorf("delete group %s: %w", g.table.Group, err)
 }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/position"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // PlanSkip returns the move past a record, or none if the group has passed it. From is the first offset that it gives up.
@@ -20,8 +20,8 @@ func (g *Group) PlanSkip(ctx context.Context, topic string, number int32, offset
 	}
 	i := slices.IndexFunc(all, func(p partition) bool { return p.number == number })
 	if i < 0 || offset >= all[i].facts.LogEnd {
-		return nil, &event.SetupError{Kind: event.SetupNotFound, Thing: "topic " + topic, Reason: fmt.Sprintf("has no offset %d in partition %d", offset, number),
-			Fix: "pass the partition and the offset from the consumer's log"}
+		return nil, diagnosis.NotFound.New("topic "+topic, fmt.Sprintf("has no offset %d in partition %d", offset, number)).
+			Say("pass the partition and the offset from the consumer's log")
 	}
 	p := all[i]
 	_, reached := position.Start(p.facts)

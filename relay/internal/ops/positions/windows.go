@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/position"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Window is what Kafka has of a partition, and where the group stands in it.
@@ -48,8 +48,8 @@ func (g *Group) eventPartitions(ctx context.Context, topics []string) ([]partiti
 		}
 	}
 	if i := slices.IndexFunc(topics, g.isOwnTopic); i >= 0 {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "topic " + topics[i], Reason: "holds copies, which would overtake their keys' earlier events",
-			Fix: "pass only the group's event topics"}
+		return nil, diagnosis.Usage.New("topic "+topics[i], "holds copies, which would overtake their keys' earlier events").
+			Say("pass only the group's event topics")
 	}
 	return g.partitions(ctx, slices.Compact(slices.Sorted(slices.Values(topics))))
 }
@@ -93,11 +93,11 @@ func (g *Group) Advance(ctx context.Context, to map[*Window]int64, check func(tx
 	}
 	for w, offset := range to {
 		if saved, exists := rows[w.row]; !exists || saved < offset {
-			return &event.SetupError{Kind: event.SetupConflict, Thing: "inbox_watermarks", Reason: "was restored or emptied meanwhile", Fix: "run the command again"}
+			return diagnosis.Conflict.New("inbox_watermarks", "was restored or emptied meanwhile").Say("run the command again")
 		} else if offset < w.LogStart && saved >= w.LogStart {
-			return &event.SetupError{Kind: event.SetupConflict, Thing: fmt.Sprintf("topic %s, partition %d", w.Topic, w.Partition),
-				Reason: "the group has meanwhile gone past its gap, so that its events would now arrive out of order",
-				Fix:    "if the consumer was started too early, or resumed by mistake, see docs/operate/recipes.md#rebuilding-a-projection\notherwise run the command again"}
+			return diagnosis.Conflict.New(fmt.Sprintf("topic %s, partition %d", w.Topic, w.Partition),
+				"the group has meanwhile gone past its gap, so that its events would now arrive out of order").
+				Say("if the consumer was started too early, or resumed by mistake, see docs/operate/recipes.md#rebuilding-a-projection\notherwise run the command again")
 		}
 	}
 	if check != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
@@ -55,13 +56,13 @@ func Run(ctx context.Context, cfg *store.Target, o Options) (_ *Report, err erro
 	props, _, _ := cfg.Cluster.Settings() // loading the configuration has reported its problems
 	p := &previewer{
 		Options: o, cfg: cfg, router: cfg.Router(), maxBytes: cmp.Or(props.MaxRequestSize, recordsize.Max),
-		report: Report{Topics: []*Topic{}, Events: []Event{}, Rejected: []Event{}, Notes: []string{}},
+		report: Report{Topics: []*Topic{}, Events: []Event{}, Rejected: []Event{}, Notes: []diagnosis.Text{}},
 		topics: map[string]*Topic{}, blocked: map[[sha256.Size]byte]blocker{}, types: map[string]bool{},
 	}
 	for _, rule := range cfg.Protect.Rules {
 		p.rules = append(p.rules, newRuleUse(rule))
 	}
-	if p.encoder, _, err = format.New(ctx, &cfg.Config, cfg.Cluster, func(problem, remedy string) { p.note(problem + "; " + remedy) }); err != nil {
+	if p.encoder, _, err = format.New(ctx, &cfg.Config, cfg.Cluster, func(problem string, remedy diagnosis.Text) { p.note(diagnosis.Say(problem + "; ").Then(remedy)) }); err != nil {
 		return nil, err
 	}
 	if err := p.read(ctx); err != nil {
@@ -72,8 +73,8 @@ func Run(ctx context.Context, cfg *store.Target, o Options) (_ *Report, err erro
 		t := p.topics[name]
 		p.report.Topics = append(p.report.Topics, t)
 		if t.MaxBytes > defaultTopicLimit {
-			p.note(fmt.Sprintf("topic %s would get a record of %d bytes before compression; Kafka's default max.message.bytes is %d",
-				name, t.MaxBytes, defaultTopicLimit))
+			p.note(diagnosis.Say(fmt.Sprintf("topic %s would get a record of %d bytes before compression; Kafka's default max.message.bytes is %d",
+				name, t.MaxBytes, defaultTopicLimit)))
 		}
 	}
 	if len(p.topics) > 0 {
@@ -85,7 +86,7 @@ func Run(ctx context.Context, cfg *store.Target, o Options) (_ *Report, err erro
 	return &p.report, nil
 }
 
-func (p *previewer) note(notes ...string) { p.report.Notes = append(p.report.Notes, notes...) }
+func (p *previewer) note(notes ...diagnosis.Text) { p.report.Notes = append(p.report.Notes, notes...) }
 
 // add takes the next row in sending order. A row beyond Scan only shows that there are more.
 func (p *previewer) add(row *event.EventRow) {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -21,13 +23,13 @@ func (p *previewer) read(ctx context.Context) error {
 		return err
 	}
 	for _, r := range refusals {
-		p.note(r.Describe() + "; see postrider doctor")
+		p.note(diagnosis.Say(preflight.Describe(r) + "; see ").Run("postrider doctor"))
 	}
 	if !stored {
 		return p.readSnapshot(ctx)
 	}
 	if store.LogPosition.RuledOut(&p.cfg.Config) == nil {
-		p.note("log-only mode has started, so only parked events are shown; postrider source show reports how much of the log is unread")
+		p.note(diagnosis.Say("log-only mode has started, so only parked events are shown; ").Run("postrider source show").Say(" reports how much of the log is unread"))
 	}
 	return p.readStore(ctx)
 }
@@ -82,7 +84,7 @@ func (p *previewer) noteTable(ctx context.Context, store store.Queue) error {
 	if unknown.Value == 0 {
 		return err
 	}
-	p.note("some rows have a status that is not in outbox.states and would never be sent; see postrider events list --status UNKNOWN")
+	p.note(diagnosis.Say("some rows have a status that is not in outbox.states and would never be sent; see ").Run("postrider events list --status UNKNOWN"))
 	if err != nil {
 		return err
 	}
@@ -92,7 +94,7 @@ func (p *previewer) noteTable(ctx context.Context, store store.Queue) error {
 func (p *previewer) noteLeftState(ctx context.Context, queue store.Queue) error {
 	refusal, err := ops.LeftState(ctx, p.cfg, queue)
 	if refusal != nil { // Only Kafka knows whether a relay has run before.
-		p.note("unless a relay has run on this outbox before, it will not start: " + refusal.Thing + " " + refusal.Reason)
+		p.note(diagnosis.Say("unless a relay has run on this outbox before, it will not start: " + refusal.Thing + " " + refusal.Reason))
 	}
 	return err
 }
@@ -107,11 +109,11 @@ func (p *previewer) readSnapshot(ctx context.Context) error {
 	case err != nil:
 		return err
 	case p.scanned == 0:
-		p.note("events whose rows are deleted at once exist only in the log and cannot be previewed")
+		p.note(diagnosis.Say("events whose rows are deleted at once exist only in the log and cannot be previewed"))
 	case p.skipAll:
-		p.note("relay.snapshot is never, so these rows would not be published; they show what new events will look like")
+		p.note(diagnosis.Say("relay.snapshot is never, so these rows would not be published; they show what new events will look like"))
 	case p.cfg.Relay.Snapshot != config.SnapshotInitial:
-		p.note("the relay will not start until relay.snapshot is set: initial publishes these rows, never skips them")
+		p.note(diagnosis.Say("the relay will not start until relay.snapshot is set: initial publishes these rows, never skips them"))
 	}
 	return p.noteLeftState(ctx, nil)
 }

@@ -1,5 +1,7 @@
 package preview
 
+import "github.com/postrider/postrider/internal/base/diagnosis"
+
 // Outcome is what a relay would do with an event.
 type Outcome string
 
@@ -14,12 +16,12 @@ const (
 
 // Report is the result of a dry run. Its JSON form is public.
 type Report struct {
-	Complete bool     `json:"complete"` // false if Options.Scan ended the scan
-	Totals   Totals   `json:"totals"`
-	Topics   []*Topic `json:"topics"`
-	Events   []Event  `json:"events"`
-	Rejected []Event  `json:"rejected"`
-	Notes    []string `json:"notes"`
+	Complete bool             `json:"complete"` // false if Options.Scan ended the scan
+	Totals   Totals           `json:"totals"`
+	Topics   []*Topic         `json:"topics"`
+	Events   []Event          `json:"events"`
+	Rejected []Event          `json:"rejected"`
+	Notes    []diagnosis.Text `json:"notes"`
 }
 
 // Totals counts the pending events that were scanned, in all and by outcome.

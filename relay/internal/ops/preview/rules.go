@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/typename"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -66,11 +67,11 @@ func (p *previewer) noteUnusedRules() {
 		maps.Copy(unseen, u.unseen)
 	}
 	if len(unseen) > 0 {
-		p.note(fmt.Sprintf("no previewed event matches protect.rules for %q; check the spelling", slices.Sorted(maps.Keys(unseen))))
+		p.note(diagnosis.Say(fmt.Sprintf("no previewed event matches protect.rules for %q; check the spelling", slices.Sorted(maps.Keys(unseen)))))
 	}
 	for i, u := range p.rules {
 		if u.applied && len(u.unmatched) > 0 {
-			p.note(fmt.Sprintf("protect.rules[%d]: no previewed event has the fields %q; check the spelling", i, slices.Sorted(maps.Keys(u.unmatched))))
+			p.note(diagnosis.Say(fmt.Sprintf("protect.rules[%d]: no previewed event has the fields %q; check the spelling", i, slices.Sorted(maps.Keys(u.unmatched)))))
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/similar"
 	"github.com/postrider/postrider/internal/base/typename"
 	"github.com/postrider/postrider/payload/catalog"
@@ -23,7 +24,7 @@ func (p *previewer) noteSchemas() error {
 		return err
 	}
 	for _, misspelling := range schemas.Misspellings() {
-		p.note("catalog.dir: " + misspelling)
+		p.note(diagnosis.Say("catalog.dir: " + misspelling))
 	}
 	if len(p.types) == 0 {
 		return nil
@@ -46,8 +47,8 @@ func (p *previewer) noteSchemas() error {
 	}
 	for _, eventType := range slices.Sorted(maps.Keys(unvalidated)) {
 		if i := slices.IndexFunc(folded, similar.FoldType(eventType).Resembles); i >= 0 {
-			p.note(fmt.Sprintf("catalog.dir: events of type %q are not validated, because %s is for %q; name a schema exactly like the type",
-				eventType, files[names[i]], names[i]))
+			p.note(diagnosis.Say(fmt.Sprintf("catalog.dir: events of type %q are not validated, because %s is for %q; name a schema exactly like the type",
+				eventType, files[names[i]], names[i])))
 		}
 	}
 	if len(unused) > 0 {
@@ -55,7 +56,7 @@ func (p *previewer) noteSchemas() error {
 		if len(unused) > maxNamed {
 			list += fmt.Sprintf(" and %d more", len(unused)-maxNamed)
 		}
-		p.note("catalog.dir: no previewed event has the type of " + list + "; check the spelling")
+		p.note(diagnosis.Say("catalog.dir: no previewed event has the type of " + list + "; check the spelling"))
 	}
 	return nil
 }

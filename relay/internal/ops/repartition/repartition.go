@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
@@ -68,8 +68,8 @@ func Survey(ctx context.Context, cfg *store.Target, name string) (*Plan, error) 
 		if err != nil {
 			return err
 		} else if len(found) == 0 {
-			return &event.SetupError{Kind: event.SetupNotFound, Thing: fmt.Sprintf("topic %.249q", name), Reason: "does not exist, or this user may not describe it",
-				Fix: "check the name; postrider doctor lists the topics that have grown"}
+			return diagnosis.NotFound.New(fmt.Sprintf("topic %.249q", name), "does not exist, or this user may not describe it").
+				Say("check the name; ").Run("postrider doctor").Say(" lists the topics that have grown")
 		}
 		known, err := facts.Read(ctx, topic)
 		if p.topic, p.Partitions = found[0], found[0].Partitions; err != nil || !known.Remembers(p.topic) {

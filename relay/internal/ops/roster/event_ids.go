@@ -3,6 +3,7 @@ package roster
 import (
 	"fmt"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -19,11 +20,11 @@ func CollidingIDs(l *config.Loaded) (problems config.Problems) {
 			continue
 		}
 		if other, err := e.Tenant("other"); e.Discover != (config.Discover{}) && err == nil && idSpace(&other.Config) == space {
-			problems = append(problems, config.Problem{Where: e.Origin(key), Key: key,
-				Reason: "is the same for every tenant, so their events have the same ids in one topic", Next: `use a prefix such as "shop-${tenant}-"`})
+			problems = append(problems, config.ProblemAt(e.Origin(key), key,
+				"is the same for every tenant, so their events have the same ids in one topic", diagnosis.Say(`use a prefix such as "shop-${tenant}-"`)))
 		} else if first[space] != "" {
-			problems = append(problems, config.Problem{Where: e.Origin(key), Key: key,
-				Reason: fmt.Sprintf("%s and %s publish the same event ids to one topic", first[space], e.Label), Next: "give each outbox its own prefix"})
+			problems = append(problems, config.ProblemAt(e.Origin(key), key,
+				fmt.Sprintf("%s and %s publish the same event ids to one topic", first[space], e.Label), diagnosis.Say("give each outbox its own prefix")))
 		}
 		first[space] = e.Label
 	}

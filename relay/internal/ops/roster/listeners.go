@@ -9,7 +9,7 @@ import (
 func UnchosenListeners(outboxes []*config.Loaded) (problems config.Problems) {
 	for _, l := range outboxes {
 		if l.Outbox.Preset == mapping.SpringModulith && mapping.IgnoresListeners(l.Table()) {
-			problems = append(problems, config.Problem{Where: l.Origin("outbox.preset"), Key: "outbox.where", Reason: mapping.ListenersCause, Next: mapping.ListenersFix})
+			problems = append(problems, config.ProblemAt(l.Origin("outbox.preset"), "outbox.where", mapping.ListenersCause, mapping.ListenersFix))
 		}
 	}
 	return problems

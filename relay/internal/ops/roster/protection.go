@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/db/unique"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -34,9 +34,9 @@ func (r *Roster) checkProtection(o *Outbox) error {
 				continue
 			}
 			if lost := protection(other).MissingFrom(protection(o.Loaded)); len(lost) > 0 {
-				return &event.SetupError{Kind: event.SetupConflict, Thing: "outbox " + o.Outbox.Name,
-					Reason: fmt.Sprintf("is not published, because %s lacks protection that %s gives to the same table: %s", o.Label, e.Label, strings.Join(lost, ", ")),
-					Fix:    "leave the tenant out of one entry with discover.except"}
+				return diagnosis.Conflict.New("outbox "+o.Outbox.Name,
+					fmt.Sprintf("is not published, because %s lacks protection that %s gives to the same table: %s", o.Label, e.Label, strings.Join(lost, ", "))).
+					Say("leave the tenant out of one entry with discover.except")
 			}
 		}
 	}

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/unique"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -22,8 +22,8 @@ import (
 const discoveryTimeout = 15 * time.Second
 
 // ErrNoMatch is reported for a pattern that matches nothing, since a typo or a lost privilege would otherwise be silent.
-var ErrNoMatch = &event.SetupError{Kind: event.SetupNotFound, Thing: "pattern", Reason: "matches no schema or database",
-	Fix: "create the first tenant\nor check the pattern, which is case-sensitive, and this user's privileges"}
+var ErrNoMatch = diagnosis.NotFound.New("pattern", "matches no schema or database").
+	Say("create the first tenant\nor check the pattern, which is case-sensitive, and this user's privileges")
 
 // Outbox is a listed or discovered outbox.
 type Outbox struct {
@@ -161,8 +161,8 @@ func (r *Roster) List(withEmpty bool) (outboxes []Outbox, problems []error) {
 		} else if len(outboxes) == config.MaxOutboxes {
 			beyond++
 		} else if c := accepted.Add(o.claims()); c != nil {
-			err := &event.SetupError{Kind: event.SetupConflict, Thing: c.Key, Reason: c.Reason + "; the second is refused",
-				Fix: "leave the second out with discover.except, and list it with settings of its own if you need both"}
+			err := diagnosis.Conflict.New(c.Key, c.Reason+"; the second is refused").
+				Say("leave the second out with discover.except, and list it with settings of its own if you need both")
 			winner := &outboxes[slices.IndexFunc(outboxes, func(o Outbox) bool { return o.Outbox.Name == c.Winner })]
 			problems, winner.Rivals = append(problems, err), append(winner.Rivals, err)
 		} else {
@@ -170,9 +170,9 @@ func (r *Roster) List(withEmpty bool) (outboxes []Outbox, problems []error) {
 		}
 	}
 	if beyond > 0 {
-		problems = append(problems, &event.SetupError{Kind: event.SetupUsage, Thing: "outboxes",
-			Reason: fmt.Sprintf("%d tenants are left out, because the limit is %d outboxes", beyond, config.MaxOutboxes),
-			Fix:    "split the pattern over several deployments"})
+		problems = append(problems, diagnosis.Usage.New("outboxes",
+			fmt.Sprintf("%d tenants are left out, because the limit is %d outboxes", beyond, config.MaxOutboxes)).
+			Say("split the pattern over several deployments"))
 	}
 	outboxes = slices.DeleteFunc(outboxes, func(o Outbox) bool {
 		err := r.checkProtection(&o)
@@ -206,7 +206,7 @@ func Require(l *config.Loaded, how string, keys ...string) error {
 	var problems config.Problems
 	for _, key := range keys {
 		if key == "database.url" && l.Database.URL.Empty() || key == "kafka.bootstrap.servers" && l.Kafka["bootstrap.servers"].Empty() {
-			problems = append(problems, config.Problem{Key: key, Reason: "is not set", Next: "set it " + strings.ReplaceAll(how, "KEY", key) + " or in the configuration file"})
+			problems = append(problems, config.ProblemAt(config.Origin{}, key, "is not set", diagnosis.Say("set it "+strings.ReplaceAll(how, "KEY", key)+" or in the configuration file")))
 		}
 	}
 	if len(problems) > 0 {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -30,9 +30,9 @@ func (t *TableOwners) Claim(ctx context.Context, o Outbox, table store.Queue) (r
 	defer t.mu.Unlock()
 	for _, address := range addresses {
 		if other, taken := t.owners[[2]string{address, identity}]; taken {
-			return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "outbox.table",
-				Reason: fmt.Sprintf("outboxes %q (%s) and %q (%s) use the same table", other.Outbox.Name, other.Label, o.Outbox.Name, o.Label),
-				Fix:    "remove one of them, or correct its database.url or outbox.table"}
+			return nil, diagnosis.Conflict.New("outbox.table",
+				fmt.Sprintf("outboxes %q (%s) and %q (%s) use the same table", other.Outbox.Name, other.Label, o.Outbox.Name, o.Label)).
+				Say("remove one of them, or correct its database.url or outbox.table")
 		}
 	}
 	if t.owners == nil {

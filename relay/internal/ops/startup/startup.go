@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
 	"github.com/postrider/postrider/relay/internal/kafka/lanes"
@@ -109,7 +109,7 @@ func (c *Checks) pass(ctx context.Context, check func(context.Context) error) bo
 		}
 		if wait > task.FirstWait && err.Error() != logged { // After the first failure, the engine may exit with the same error.
 			logged = err.Error()
-			c.Log.Warn("a startup check fails, so this relay does not report that it has started", "error", logged)
+			c.Log.Warn("a startup check fails, so this relay does not report that it has started", "error", err)
 		}
 		task.Sleep(ctx, wait)
 		wait = min(2*wait, task.LongestWait)
@@ -162,7 +162,7 @@ func (c *Checks) checkWrite(ctx context.Context) error {
 	}
 	if c.Group != nil {
 		err := check(c.Group.Topic())
-		c.Group.DeclineLanes(event.AsSetup(err) != nil)
+		c.Group.DeclineLanes(diagnosis.As(err) != nil)
 		return err
 	}
 	return c.Kafka.WithControlTopic(c.Config.Outbox.Name, nil, check)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/observe/metrics"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -44,7 +45,7 @@ func (w *Watcher) WatchTimeZone(ctx context.Context) {
 		if err != nil { // the poller reports database errors
 			w.Log.Debug("time zone check failed", "error", err)
 		} else if found != nil {
-			w.Log.Warn("outbox table warning", "warning", found.Error())
+			w.Log.Warn("outbox table warning", "warning", found)
 			return
 		}
 		previous = marker
@@ -64,11 +65,11 @@ func (w *Watcher) CheckIDOrder(ctx context.Context) {
 
 // AdviseScheduleIndex warns once if many scheduled events wait in a table that lacks the index for them.
 func (w *Watcher) AdviseScheduleIndex(ctx context.Context) {
-	if w.Outbox.Queue().SQL().ScheduleIndex == "" {
+	if w.Outbox.Queue().SQL().ScheduleIndex == nil {
 		return
 	}
 	if n, err := w.Outbox.Queue().Counts(ctx, manyScheduled); err == nil && n.Scheduled.Value >= manyScheduled {
-		w.Log.Warn("many scheduled events can delay the others", "fix", "if they do, create the index that postrider doctor prints")
+		w.Log.Warn("many scheduled events can delay the others", "fix", diagnosis.Say("if they do, create the index that ").Run("postrider doctor").Say(" prints"))
 	}
 }
 
@@ -78,11 +79,11 @@ func (w *Watcher) CountUnknown(ctx context.Context) time.Duration {
 	if err == nil {
 		if before := w.Unknown.Swap(n.Value); n.Value > 0 && n.Value != before {
 			w.Log.Warn("rows with an unknown status are not sent, and do not hold back their keys", "rows", n.Value, "exact", n.Exact,
-				"fix", "run postrider events list --status UNKNOWN, then correct the rows or outbox.states")
+				"fix", diagnosis.Say("run ").Run("postrider events list --status UNKNOWN").Say(", then correct the rows or outbox.states"))
 		}
 		w.Metrics.SetUnknownStatus(n.Value)
 	} else if !w.cannotCount && ctx.Err() == nil {
-		w.Log.Warn("cannot check for rows with an unknown status", "error", err.Error())
+		w.Log.Warn("cannot check for rows with an unknown status", "error", err)
 	}
 	w.cannotCount = err != nil
 	return w.Config.Shared.Interval(countInterval)

@@ -4,15 +4,18 @@ import (
 	"cmp"
 	"context"
 	"slices"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 const (
-	unidentifiedNote = "unidentified events may have been published by another producer, so --repair leaves them; " +
-		"to send one that consumers lack, run postrider events replay EVENT_ID"
 	cutoverNote = "unidentified events cannot be shown to be in Kafka, so the check fails; " +
 		"if another producer has published from this table, pass the time of the last cutover as --since"
 	noReceiptNote = "some missing events have no receipt; if they were sent to another topic or cluster before a cutover, pass its time as --since"
 )
+
+var unidentifiedNote = diagnosis.Say("unidentified events may have been published by another producer, so --repair leaves them; " +
+	"to send one that consumers lack, run ").Run("postrider events replay EVENT_ID")
 
 func (m *matcher) producersOf(e *entry) *producers {
 	if m.producers[e.At.Topic] == nil {
@@ -41,7 +44,7 @@ func (m *matcher) reportUnidentified(row *entry, why string) {
 
 func (m *matcher) noteUnidentified() {
 	if m.Unidentified > 0 {
-		m.Notes = append(m.Notes, cutoverNote, unidentifiedNote)
+		m.Notes = append(m.Notes, diagnosis.Say(cutoverNote), unidentifiedNote)
 	}
 }
 
@@ -103,8 +106,8 @@ func (m *matcher) reportAbsent(ctx context.Context) error {
 			why = "marked as sent, but has no committed record"
 		}
 		m.report(&m.Missing, &m.Totals.Missing, e, why)
-		if e.At.Offset < 0 && !slices.Contains(m.Notes, noReceiptNote) {
-			m.Notes = append(m.Notes, noReceiptNote)
+		if e.At.Offset < 0 && !slices.Contains(diagnosis.Strings(m.Notes), noReceiptNote) {
+			m.Notes = append(m.Notes, diagnosis.Say(noReceiptNote))
 		}
 		return nil
 	})

@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 )
 
-const undatedNote = "some events count as expired by their record.timestamp, and no column says when they were sent; " +
-	"if that was recently, raise the topic's retention.ms and run postrider verify --repair"
+var undatedNote = diagnosis.Say("some events count as expired by their record.timestamp, and no column says when they were sent; " +
+	"if that was recently, raise the topic's retention.ms and run ").Run("postrider verify --repair")
 
 // sentAt returns the latest time that a sent row shows, in milliseconds, and whether it is that of the sending.
 func (c *Checker) sentAt(row *event.EventRow) (millis int64, exact bool) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/record"
@@ -146,7 +147,7 @@ func (c *Checker) expected(row *event.EventRow) (*entry, *event.Record, error) {
 
 // unavailable is the error for an event that cannot be encoded for now. It says nothing about the event.
 func unavailable(f *event.Failure) error {
-	return &event.SetupError{Kind: event.SetupUnreachable, Thing: "schema_registry.url", Reason: f.Text, Fix: f.Hint}
+	return diagnosis.Unreachable.New("schema_registry.url", f.Text).Then(f.Hint)
 }
 
 // identifiable fails if records cannot be told apart, since every event would then look missing.
@@ -154,8 +155,8 @@ func (c *Checker) identifiable() error {
 	if c.converter == nil || c.converter.IDHeader() != "" {
 		return nil
 	}
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "record.headers.omit", Reason: "leaves no header with the event id, so records cannot be matched with rows",
-		Fix: `add one to record.headers.add, such as {name: eventId, value: "${event_id}"}`}
+	return diagnosis.Usage.New("record.headers.omit", "leaves no header with the event id, so records cannot be matched with rows").
+		Say(`add one to record.headers.add, such as {name: eventId, value: "${event_id}"}`)
 }
 
 // observed summarizes a record. It accepts either profile's id header, so a change of profile does not look like loss.

@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
@@ -70,7 +70,7 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 	}
 	unseen := func(what string, err error) {
 		for _, t := range sent {
-			t.Unseen = append(t.Unseen, what+": "+err.Error())
+			t.Unseen = append(t.Unseen, diagnosis.Say(what+": ").Then(diagnosis.Message(err)))
 		}
 	}
 	limited, cancel := context.WithTimeout(ctx, searchLimit)
@@ -117,10 +117,10 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 			}
 			if box, ok := o.Inboxes[name]; ok {
 				if err := box.look(ctx, &g, t.EventID); err != nil {
-					t.Unseen = append(t.Unseen, fmt.Sprintf("inbox of group %s: %v", name, err))
+					t.Unseen = append(t.Unseen, diagnosis.Say(fmt.Sprintf("inbox of group %s: %v", name, err)))
 				}
 			} else if o.flagHints {
-				t.Unseen = append(t.Unseen, fmt.Sprintf("inbox of group %s: pass --inbox %s=URL", name, shellquote.Word(name)))
+				t.Unseen = append(t.Unseen, diagnosis.Say(fmt.Sprintf("inbox of group %s: pass --inbox %s=URL", name, shellquote.Word(name))))
 			}
 			t.Groups = append(t.Groups, g)
 		}
@@ -133,7 +133,7 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 	}
 	for _, t := range sent {
 		if len(t.Groups) == 0 && o.flagHints {
-			t.Unseen = append(t.Unseen, "consumer groups: none found for this record; name one with --group")
+			t.Unseen = append(t.Unseen, diagnosis.Say("consumer groups: none found for this record; name one with --group"))
 		}
 	}
 }
@@ -151,7 +151,7 @@ func (c *Checker) deadLetters(ctx context.Context, group string, ids []string) (
 	}
 	defer topic.Close()
 	found, _, err := topic.List(ctx, deadletters.Filter{IDs: ids, States: []deadletters.State{deadletters.Open, deadletters.Replayed, deadletters.Discarded}}, 100*len(ids))
-	if setup := event.AsSetup(err); setup != nil {
+	if setup := diagnosis.As(err); setup != nil {
 		return newest, 0, fmt.Errorf("%s: %s", setup.Thing, setup.Reason) // its remedies are for another command
 	} else if err != nil {
 		return newest, 0, err

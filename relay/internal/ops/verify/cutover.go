@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -33,8 +34,8 @@ type Comparison struct {
 	NotFound  int         `json:"not_found"`
 	First     *Difference `json:"first_difference"`
 	// Unmatched lists the topics in which no event was found, so that nothing is known about them.
-	Unmatched []string `json:"unmatched_topics"`
-	Notes     []string `json:"notes"`
+	Unmatched []string         `json:"unmatched_topics"`
+	Notes     []diagnosis.Text `json:"notes"`
 }
 
 // Proven reports whether events were compared in every topic, and none differed.
@@ -58,7 +59,7 @@ type candidate struct {
 
 // Compare sets what a relay would publish beside what another producer has published for the same events. It writes nothing.
 func (c *Checker) Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
-	result := &Comparison{Unmatched: []string{}, Notes: []string{}}
+	result := &Comparison{Unmatched: []string{}, Notes: []diagnosis.Text{}}
 	if err := c.cfg.Cluster.Reach(ctx); err != nil {
 		return nil, err
 	}
@@ -98,7 +99,7 @@ func (c *Checker) Compare(ctx context.Context, o CompareOptions) (*Comparison, e
 		}
 	}
 	if c.converter != nil && len(c.converter.Inexact()) > 0 {
-		result.Notes = append(result.Notes, fmt.Sprintf("Debezium may convert the types of these columns differently, also for values that were not compared: %q", c.converter.Inexact()))
+		result.Notes = append(result.Notes, diagnosis.Say(fmt.Sprintf("Debezium may convert the types of these columns differently, also for values that were not compared: %q", c.converter.Inexact())))
 	}
 	return result, nil
 }
@@ -152,8 +153,8 @@ func (c *Checker) sample(ctx context.Context, limit int, result *Comparison) ([]
 	}
 	read, err := store.WalkUnread(ctx, c.cfg, logged.add)
 	if !read {
-		result.Notes = append(result.Notes, "rows that were deleted at once were not compared; to include them, "+
-			"record a log position with postrider source reset, write some events, and compare before a relay starts")
+		result.Notes = append(result.Notes, diagnosis.Say("rows that were deleted at once were not compared; to include them, "+
+			"record a log position with ").Run("postrider source reset").Say(", write some events, and compare before a relay starts"))
 	}
 	inLog := map[string]bool{}
 	for _, e := range logged.events {

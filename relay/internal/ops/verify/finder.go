@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -32,7 +33,7 @@ func withChecker(ctx context.Context, cfg *store.Target, use func(*Checker) erro
 func (c *Checker) recorded(ctx context.Context, events func(func(*event.EventRow) error) error) (map[string]bool, error) {
 	wanted, earliest := map[string]map[string]bool{}, map[string]int64{} // by topic
 	err := events(func(row *event.EventRow) error {
-		if e, _, err := c.expected(row); event.AsSetup(err) != nil {
+		if e, _, err := c.expected(row); diagnosis.As(err) != nil {
 			return err
 		} else if err == nil { // any other would have been parked
 			if name := e.At.Topic; wanted[name] == nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -91,8 +92,8 @@ func (k *inboxCheck) readPositions(ctx context.Context) error {
 	if err == nil {
 		k.saved, err = group.Saved()
 	}
-	if setup := event.AsSetup(err); setup != nil && setup.Kind == event.SetupNotFound {
-		setup.Fix = "check that --inbox has the group's name and its consumer's database\nif the consumer has not run since its upgrade, start it first"
+	if setup := diagnosis.As(err); setup != nil && setup.Kind == diagnosis.NotFound {
+		setup.Fix = diagnosis.Say("check that --inbox has the group's name and its consumer's database\nif the consumer has not run since its upgrade, start it first")
 	}
 	if err == nil {
 		k.horizon, err = k.Group.Horizon(ctx)
@@ -109,7 +110,7 @@ func (k *inboxCheck) takeUnsent(row *event.EventRow, seq int64) error {
 		return nil
 	}
 	e, record, err := k.c.expected(row)
-	if event.AsSetup(err) != nil {
+	if diagnosis.As(err) != nil {
 		return err
 	} else if err != nil { // What was published can be found by its id all the same.
 		to, _ := k.c.router.RouteRow(row)

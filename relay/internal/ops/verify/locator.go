@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -33,7 +34,7 @@ func (c *Checker) locate(ctx context.Context, events func(func(*event.EventRow) 
 	err := events(func(row *event.EventRow) error {
 		found = append(found, store.Location{})
 		e, built, err := c.expected(row)
-		if event.AsSetup(err) != nil {
+		if diagnosis.As(err) != nil {
 			return err
 		} else if err != nil { // It cannot have been published as it is.
 			return nil

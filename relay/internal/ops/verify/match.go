@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops/extsort"
 )
 
@@ -32,7 +33,7 @@ type matcher struct {
 
 func newMatcher(topics map[string]*topic, limit, inMemory int) *matcher {
 	return &matcher{
-		Report:   Report{Missing: []Finding{}, Doubled: []Finding{}, Altered: []Finding{}, OutOfOrder: []Finding{}, UnidentifiedEvents: []Finding{}, Notes: []string{}},
+		Report:   Report{Missing: []Finding{}, Doubled: []Finding{}, Altered: []Finding{}, OutOfOrder: []Finding{}, UnidentifiedEvents: []Finding{}, Notes: []diagnosis.Text{}},
 		progress: func(string, int64) {}, differ: digestDifferences, producers: map[string]*producers{}, byClue: sorter(clueOrder, inMemory),
 		topics: topics, limit: limit, byID: sorter(idOrder, inMemory), byKey: sorter(keyOrder, inMemory),
 	}
@@ -291,7 +292,7 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 		return m.addAbsent(*e)
 	case expired && (e.At.Offset >= 0 || !ordered || t.trimmed): // Otherwise the key's older record would be gone too.
 		m.Expired++
-		if e.Stamp != 0 && !e.SentKnown && !slices.Contains(m.Notes, undatedNote) {
+		if e.Stamp != 0 && !e.SentKnown && !slices.Contains(diagnosis.Strings(m.Notes), undatedNote.String()) {
 			m.Notes = append(m.Notes, undatedNote)
 		}
 	case superseded:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 )
 
@@ -44,7 +45,7 @@ func (m *matcher) checkOrder(k *keyHistory, e *entry) {
 
 func (m *matcher) noteOvertaken() {
 	if m.overtaken > 0 {
-		m.Notes = append(m.Notes, fmt.Sprintf("events with a short delay that were published after a later event of their key: %d; "+
-			"that is expected if services schedule events; if they never do, set outbox.schedule_margin: never, and verify again to see where", m.overtaken))
+		m.Notes = append(m.Notes, diagnosis.Say(fmt.Sprintf("events with a short delay that were published after a later event of their key: %d; "+
+			"that is expected if services schedule events; if they never do, set outbox.schedule_margin: never, and verify again to see where", m.overtaken)))
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/kafka/facts"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
@@ -132,7 +132,7 @@ func (t *topic) settle(ctx context.Context, admin *kadm.Client, limit time.Durat
 	var open []ops.OpenTransaction
 	t.oldest, t.trimmed = map[int32]int64{}, false
 	if t.extents, open, err = ops.AwaitTransactions(ctx, admin, t.Reader, limit); len(open) > 0 {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: open[0].Place(), Reason: open[0].String(), Fix: open[0].Fix()}
+		return diagnosis.Conflict.New(open[0].Place(), open[0].String()).Then(open[0].Fix())
 	}
 	return kafkaError(ctx, t.Topic, err)
 }
@@ -203,11 +203,11 @@ func (t *topic) expired(ctx context.Context, row *entry) (bool, error) {
 }
 
 func kafkaError(ctx context.Context, topic string, err error) error {
-	if err == nil || ctx.Err() != nil || errors.Is(err, errStop) || event.AsSetup(err) != nil {
+	if err == nil || ctx.Err() != nil || errors.Is(err, errStop) || diagnosis.As(err) != nil {
 		return err
 	}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		return &event.SetupError{Kind: event.SetupPermission, Thing: "topic " + topic, Reason: "not authorized", Fix: "grant Read and DescribeConfigs on it"}
+		return diagnosis.Permission.New("topic "+topic, "not authorized").Say("grant Read and DescribeConfigs on it")
 	}
-	return &event.SetupError{Kind: event.SetupUnreachable, Thing: "Kafka", Reason: err.Error(), Fix: "check the brokers and try again"}
+	return diagnosis.Unreachable.New("Kafka", err.Error()).Say("check the brokers and try again")
 }

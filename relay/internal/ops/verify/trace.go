@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/topicread"
@@ -34,12 +35,12 @@ type TraceOptions struct {
 
 // Trace is one event's path from the table to its consumers.
 type Trace struct {
-	EventID string     `json:"event_id"`
-	Row     *ops.Event `json:"row"`
-	Waiting string     `json:"waiting,omitempty"`
-	Record  Record     `json:"record"`
-	Groups  []Group    `json:"groups"`
-	Unseen  []string   `json:"unseen"`
+	EventID string           `json:"event_id"`
+	Row     *ops.Event       `json:"row"`
+	Waiting diagnosis.Text   `json:"waiting,omitempty"`
+	Record  Record           `json:"record"`
+	Groups  []Group          `json:"groups"`
+	Unseen  []diagnosis.Text `json:"unseen"`
 }
 
 // Record is what Kafka holds of an event.
@@ -52,7 +53,7 @@ type Record struct {
 
 // NewTrace returns the trace of an event of which nothing is known yet.
 func NewTrace(eventID string) Trace {
-	return Trace{EventID: eventID, Record: Record{State: "unknown"}, Groups: []Group{}, Unseen: []string{}}
+	return Trace{EventID: eventID, Record: Record{State: "unknown"}, Groups: []Group{}, Unseen: []diagnosis.Text{}}
 }
 
 // Follow is the Kafka half of Trace, for a caller that has read the row of o.EventID, or passes nil if there is none.
@@ -97,7 +98,7 @@ func (c *Checker) Trace(ctx context.Context, store store.Outbox, o TraceOptions)
 		if found {
 			t.Row = new(ops.EventOf(&row))
 			if waiting, err := ops.WhyWaiting(ctx, &c.cfg.Config, store, &row); err != nil {
-				t.Unseen = append(t.Unseen, "older events of the key: "+err.Error())
+				t.Unseen = append(t.Unseen, diagnosis.Say("older events of the key: ").Then(diagnosis.Message(err)))
 			} else if waiting != nil {
 				t.Waiting = waiting.Message
 			}
@@ -110,7 +111,7 @@ func (c *Checker) Trace(ctx context.Context, store store.Outbox, o TraceOptions)
 			return nil, err
 		}
 		if kafkaErr != nil {
-			t.Unseen = append(t.Unseen, "the record and its consumers: Kafka could not be read")
+			t.Unseen = append(t.Unseen, diagnosis.Say("the record and its consumers: Kafka could not be read"))
 		}
 		traces = append(traces, t)
 	}
@@ -126,8 +127,8 @@ func (c *Checker) notFound(thing string) error {
 	if store.History.RuledOut(&c.cfg.Config) != nil {
 		why = "sent events are not visible with relay.after_send: delete"
 	}
-	return &event.SetupError{Kind: event.SetupNotFound, Thing: thing, Reason: "not found in the table", Err: ops.ErrNoSuchEvent,
-		Fix: "check postrider events list; " + why + "\nto search Kafka: postrider trace EVENT_ID --topic TOPIC"}
+	return diagnosis.NotFound.New(thing, "not found in the table").Wrap(ops.ErrNoSuchEvent).
+		Say("check ").Run("postrider events list").Say("; " + why + "\nto search Kafka: ").Run("postrider trace EVENT_ID --topic TOPIC")
 }
 
 // DefaultTopic returns the topic to search for an event without a row, or "" if the user has to name one.
@@ -157,17 +158,17 @@ func (c *Checker) traceWithoutRow(ctx context.Context, trace *Trace, name string
 		return err
 	}
 	if got == nil {
-		return &event.SetupError{Kind: event.SetupNotFound, Thing: "event " + trace.EventID, Reason: "not found in the table or in topic " + name, Fix: "check the id and --topic", Err: ops.ErrNoSuchEvent}
+		return diagnosis.NotFound.New("event "+trace.EventID, "not found in the table or in topic "+name).Wrap(ops.ErrNoSuchEvent).Say("check the id and --topic")
 	}
 	trace.Record = Record{State: "found", Position: &got.At}
-	trace.Unseen = append(trace.Unseen, "the row: there is no sent row to compare the record with")
+	trace.Unseen = append(trace.Unseen, diagnosis.Say("the row: there is no sent row to compare the record with"))
 	return nil
 }
 
 func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *event.EventRow) error {
 	want, built, err := c.expected(row)
 	if err != nil {
-		trace.Unseen = append(trace.Unseen, "the record: the row cannot be encoded: "+err.Error())
+		trace.Unseen = append(trace.Unseen, diagnosis.Say("the record: the row cannot be encoded: ").Then(diagnosis.Message(err)))
 		return nil
 	}
 	t, err := c.topic(ctx, want.At.Topic)
@@ -175,17 +176,17 @@ func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *event.Even
 		return err
 	}
 	if !t.exists() {
-		trace.Unseen = append(trace.Unseen, fmt.Sprintf("topic %q: it does not exist", t.Topic))
+		trace.Unseen = append(trace.Unseen, diagnosis.Say(fmt.Sprintf("topic %q: it does not exist", t.Topic)))
 	}
 	if row.State != event.StateSent {
 		trace.Record.State = "unsent"
-		trace.Unseen = append(trace.Unseen, "the record: Kafka is only searched for rows marked as sent")
+		trace.Unseen = append(trace.Unseen, diagnosis.Say("the record: Kafka is only searched for rows marked as sent"))
 		return nil
 	}
 	t.place(want, built.Key)
 	got, history, err := c.find(ctx, t, want, cmp.Or(row.SentAt, row.UpdatedAt, row.CreatedAt))
 	if errors.Is(err, errSearchLimit) {
-		trace.Unseen = append(trace.Unseen, "the record: "+err.Error()+"; postrider verify has no such limit")
+		trace.Unseen = append(trace.Unseen, diagnosis.Say("the record: ").Then(diagnosis.Message(err)).Say("; ").Run("postrider verify").Say(" has no such limit"))
 		return nil
 	} else if err != nil {
 		return err
@@ -220,22 +221,22 @@ func traceAbsent(ctx context.Context, trace *Trace, t *topic, want *entry, histo
 	case err != nil:
 		return err
 	case want.ExpiredEarly && why == "":
-		trace.Record.State, trace.Unseen = "missing", append(trace.Unseen, "the record: "+t.earlyExpiry())
+		trace.Record.State, trace.Unseen = "missing", append(trace.Unseen, diagnosis.Say("the record: "+t.earlyExpiry()))
 	case expired:
 		trace.Record.State = "expired"
 	case t.compacted && (want.Sum.Value == 0 || mayFollow(history.other, want)):
 		trace.Record.State = "compacted"
 	case why != "":
-		trace.Unseen = append(trace.Unseen, "the record: it may have been published without its event id: "+why)
+		trace.Unseen = append(trace.Unseen, diagnosis.Say("the record: it may have been published without its event id: "+why))
 	case t.compacted && history.other == nil:
-		trace.Unseen = append(trace.Unseen, "the record: the compacted topic has none of this key, which a tombstone may have deleted")
+		trace.Unseen = append(trace.Unseen, diagnosis.Say("the record: the compacted topic has none of this key, which a tombstone may have deleted"))
 	case history.sentWithoutID(want):
-		trace.Unseen = append(trace.Unseen, "the record: "+keyWithoutID)
+		trace.Unseen = append(trace.Unseen, diagnosis.Say("the record: "+keyWithoutID))
 	case t.configErr != nil:
 		return t.configErr
 	default:
 		if trace.Record.State = "missing"; want.At.Offset < 0 {
-			trace.Unseen = append(trace.Unseen, "other topics: the row has no receipt, so only the topic of its current route was searched")
+			trace.Unseen = append(trace.Unseen, diagnosis.Say("other topics: the row has no receipt, so only the topic of its current route was searched"))
 		}
 	}
 	return nil

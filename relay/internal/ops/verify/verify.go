@@ -7,6 +7,7 @@ import (
 	"hash/maphash"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops/extsort"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -47,18 +48,18 @@ type Totals struct {
 
 // Report is the result of Verify.
 type Report struct {
-	Checked      int64     `json:"checked"`
-	Missing      []Finding `json:"missing"`
-	Doubled      []Finding `json:"doubled"`
-	Altered      []Finding `json:"altered"`
-	OutOfOrder   []Finding `json:"out_of_order"`
-	Totals       Totals    `json:"totals"`
-	Unsent       int64     `json:"unsent"`
-	Expired      int64     `json:"expired"`
-	Compacted    int64     `json:"compacted"`
-	Replayed     int64     `json:"replayed"`
-	Unidentified int64     `json:"unidentified"`
-	Notes        []string  `json:"notes"`
+	Checked      int64            `json:"checked"`
+	Missing      []Finding        `json:"missing"`
+	Doubled      []Finding        `json:"doubled"`
+	Altered      []Finding        `json:"altered"`
+	OutOfOrder   []Finding        `json:"out_of_order"`
+	Totals       Totals           `json:"totals"`
+	Unsent       int64            `json:"unsent"`
+	Expired      int64            `json:"expired"`
+	Compacted    int64            `json:"compacted"`
+	Replayed     int64            `json:"replayed"`
+	Unidentified int64            `json:"unidentified"`
+	Notes        []diagnosis.Text `json:"notes"`
 
 	// UnidentifiedEvents lists rows that another producer may have published. They are never repaired.
 	UnidentifiedEvents []Finding `json:"unidentified_events"`
@@ -176,9 +177,9 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 	case err != nil:
 		return Report{}, err
 	case c.cfg.Relay.Claim == event.ClaimRows:
-		m.unordered, m.Notes = true, append(m.Notes, "order was not checked: relay.claim: rows does not guarantee it")
+		m.unordered, m.Notes = true, append(m.Notes, diagnosis.Say("order was not checked: relay.claim: rows does not guarantee it"))
 	case !rows.SQL().Ordered():
-		m.unordered, m.Notes = true, append(m.Notes, "order was not checked: no column gives the order of the rows; see outbox.order_by")
+		m.unordered, m.Notes = true, append(m.Notes, diagnosis.Say("order was not checked: no column gives the order of the rows; see outbox.order_by"))
 	}
 	m.byTime = rows.SQL().OrderedByTime()
 	earliest, unconfirmed, rule := map[*topic]int64{}, false, mapping.ScheduleRule(c.cfg.Table())
@@ -190,7 +191,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 		}
 		m.Checked++
 		e, record, err := c.expected(row)
-		if event.AsSetup(err) != nil {
+		if diagnosis.As(err) != nil {
 			return err
 		} else if err != nil {
 			m.report(&m.Altered, &m.Totals.Altered, &entry{ID: row.ID}, "the row cannot be encoded: "+err.Error())
@@ -220,8 +221,8 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 	// A service that writes in another zone than the session's moves its rows out of the range.
 	if !x.period.IsZero() && m.Checked+m.Unsent == 0 && rows.SQL().ZoneAssumed {
 		m.rangeUnknown = true
-		m.Notes = append(m.Notes, "no row was found in this range, but the table's times have no zone, so the check fails; "+
-			"set outbox.time_zone to the zone in which the service writes them")
+		m.Notes = append(m.Notes, diagnosis.Say("no row was found in this range, but the table's times have no zone, so the check fails; "+
+			"set outbox.time_zone to the zone in which the service writes them"))
 	}
 	since, records := x.period.Since.Time, int64(0)
 	add := func(record *entry) error {
@@ -234,7 +235,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 			since = created
 		}
 		if !t.exists() {
-			m.Notes = append(m.Notes, fmt.Sprintf("topic %q does not exist; check the routes and kafka.bootstrap.servers", t.Topic))
+			m.Notes = append(m.Notes, diagnosis.Say(fmt.Sprintf("topic %q does not exist; check the routes and kafka.bootstrap.servers", t.Topic)))
 		}
 		if err := t.settle(ctx, c.admin, 90*time.Second); err != nil {
 			return Report{}, err
@@ -247,7 +248,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 		return Report{}, err
 	}
 	if unconfirmed {
-		m.Notes = append(m.Notes, "some rows count as unsent because it is not known whether the log position has passed them; see postrider source show")
+		m.Notes = append(m.Notes, diagnosis.Say("some rows count as unsent because it is not known whether the log position has passed them; see ").Run("postrider source show"))
 	}
 	m.progress = x.progress
 	err = m.finish(ctx)

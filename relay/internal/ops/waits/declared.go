@@ -22,7 +22,7 @@ type Declared struct {
 	Unchecked   string             `json:"unchecked,omitempty"` // It gives the cause and the remedy if anything is unknown.
 	Deleted     *Deleted           `json:"deleted,omitempty"`
 	Cause       string             `json:"-"` // This and Fix are the two parts of Unchecked.
-	Fix         string             `json:"-"`
+	Fix         diagnosis.Text     `json:"-"`
 
 	unknown map[string]bool // Some partition of these topics could not be read.
 }
@@ -34,7 +34,7 @@ var errShareGroup = unchecked("it is a share group, whose progress the relay can
 	"remove it from consumers.groups, and watch its lag with kafka-share-groups.sh --describe")
 
 func unchecked(cause, step string) error {
-	return &diagnosis.Diagnosis{Cause: cause, Lead: "\n", Steps: []string{step}}
+	return &diagnosis.Diagnosis{Reason: cause, Lead: "\n", Fix: diagnosis.Say(step)}
 }
 
 // fail keeps the first cause. acl is the remedy if Kafka has refused.

@@ -3,6 +3,7 @@ package waits
 import (
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 )
 
@@ -13,13 +14,13 @@ type Gap struct {
 }
 
 // BackfillCommand fills the gap. It needs the outbox's configuration.
-func (g Gap) BackfillCommand() string {
-	return "postrider inbox backfill --inbox " + shellquote.Word(g.Group+"=URL")
+func (g Gap) BackfillCommand() diagnosis.Text {
+	return diagnosis.Run("postrider inbox backfill --inbox " + shellquote.Word(g.Group+"=URL"))
 }
 
 // ResumeCommand gives up the gap's events. It needs the consumer's database.
-func (g Gap) ResumeCommand() string {
-	return "postrider inbox resume --group " + shellquote.Word(g.Group)
+func (g Gap) ResumeCommand() diagnosis.Text {
+	return diagnosis.Run("postrider inbox resume --group " + shellquote.Word(g.Group))
 }
 
 // Guide is the page of the manual about both commands.

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/jsonpath"
 	"github.com/postrider/postrider/payload/protect"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Field is a path in the payloads of an event type, or of all types if that is "*".
@@ -80,7 +80,7 @@ func (r *Rules) Protected() (fields []Field) {
 	return fields
 }
 
-// Check returns a *event.SetupError if the rules would publish one of the fields, and it is not among the removed ones.
+// Check returns a Diagnosis if the rules would publish one of the fields, and it is not among the removed ones.
 func (r *Rules) Check(protected []Field) error {
 	p := r.protector()
 	var exposed []string
@@ -101,9 +101,9 @@ func (r *Rules) Check(protected []Field) error {
 		all = append(all, f.String())
 	}
 	list, _ := json.Marshal(all) // Strings always encode, and YAML reads the result.
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "protect.rules",
-		Reason: "would publish in clear what a relay of this outbox has protected: " + strings.Join(exposed, ", "),
-		Fix:    "use the configuration that has those rules\nif you have removed or corrected them on purpose, set protect.removed: " + string(list)}
+	return diagnosis.Conflict.New("protect.rules",
+		"would publish in clear what a relay of this outbox has protected: "+strings.Join(exposed, ", ")).
+		Say("use the configuration that has those rules\nif you have removed or corrected them on purpose, set protect.removed: " + string(list))
 }
 
 // protector masks what the rules encrypt or hash, so that it needs no keys.

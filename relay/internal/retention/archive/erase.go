@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -48,8 +49,8 @@ func (f File) Erase(ctx context.Context, a *sqlstore.Admin, matches func(*event.
 		return 0, err
 	}
 	if err := f.rewrite(drop); err != nil {
-		return 0, &event.SetupError{Thing: "archive " + f.Path, Reason: "cannot be rewritten: " + err.Error(), Err: err,
-			Fix: "check the free space and permissions of its directory, and repeat the command"}
+		return 0, &diagnosis.Diagnosis{Thing: "archive " + f.Path, Reason: "cannot be rewritten: " + err.Error(), Err: err,
+			Fix: diagnosis.Say("check the free space and permissions of its directory, and repeat the command")}
 	}
 	return erased, nil
 }

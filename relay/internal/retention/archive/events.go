@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -34,7 +35,7 @@ func Files(paths []string) (files []File, err error) {
 var errStop = errors.New("stop reading")
 
 func unreadable(path string, err error) error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "archive " + path, Reason: err.Error(), Fix: "replace it from a backup, or move it away"}
+	return diagnosis.Conflict.New("archive "+path, err.Error()).Say("replace it from a backup, or move it away")
 }
 
 func (f File) decode(each func(record) error) (header, error) {

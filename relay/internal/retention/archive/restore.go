@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -57,9 +58,9 @@ type restorer struct {
 // Unusable files and colliding rows are skipped and reported in the result, which is also valid after an error.
 func Restore(ctx context.Context, a *sqlstore.Admin, paths []string, o Options) (Result, error) {
 	if !a.KeepsSent() {
-		return Result{}, &event.SetupError{Kind: event.SetupUsage, Thing: "table " + a.Name,
-			Reason: "cannot record rows as sent, so restored rows would be published again",
-			Fix:    "restore into a table with outbox.columns.status and outbox.states.sent, or with outbox.columns.sent_at"}
+		return Result{}, diagnosis.Usage.New("table "+a.Name,
+			"cannot record rows as sent, so restored rows would be published again").
+			Say("restore into a table with outbox.columns.status and outbox.states.sent, or with outbox.columns.sent_at")
 	}
 	t, err := describe(ctx, a)
 	if err != nil {

@@ -71,7 +71,7 @@ func (g *Gap) Error() string { return g.Reason }
 // Is makes errors.Is find ErrPositionLost.
 func (*Gap) Is(target error) bool { return target == ErrPositionLost }
 
-// Log is the change log of one table. A missing setting or privilege is a *event.SetupError whose Fix corrects it.
+// Log is the change log of one table. A missing setting or privilege is a Diagnosis whose Fix corrects it.
 type Log interface {
 	// Check verifies settings and privileges for Watch, or for Init and Open if durable. It creates nothing.
 	Check(ctx context.Context, durable bool) error

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 )
@@ -140,7 +141,7 @@ type statements interface {
 	KeyType() string
 	TableOptions() string
 	// CreateIndex is advice that ends in a statement. name need not be unique in the schema, unlike uniqueName.
-	CreateIndex(name, uniqueName, table string, columns []string) string
+	CreateIndex(name, uniqueName, table string, columns []string) diagnosis.Text
 	// IndexTerm is a column in CreateIndex.
 	IndexTerm(c Column) string
 	// TableExists returns a row if the table exists, and causes no error in the server's log otherwise.
@@ -202,21 +203,21 @@ type StoredColumn struct {
 
 type diagnostics interface {
 	// OpenTransactions lists the oldest ones that have reached an age. hidden says why the list may be incomplete.
-	OpenTransactions(ctx context.Context, query Query, age time.Duration) (found []Problem, hidden string, err error)
+	OpenTransactions(ctx context.Context, query Query, age time.Duration) (found diagnosis.List, hidden string, err error)
 	// UnreadSlots lists what makes the server retain more than maxBytes of log, and with ours, any such slot of Postrider's.
-	UnreadSlots(ctx context.Context, query Query, maxBytes int64, ours bool) ([]Problem, error)
+	UnreadSlots(ctx context.Context, query Query, maxBytes int64, ours bool) (diagnosis.List, error)
 	// Failover reports the settings under which promoting a standby would lose or repeat events, or lose the log position
 	// if there is one. notes are about choices, such as asynchronous replication. Without a standby it reports nothing.
-	Failover(ctx context.Context, query Query, hosts []Standby, position bool) (problems []Problem, notes []string, err error)
+	Failover(ctx context.Context, query Query, hosts []Standby, position bool) (problems diagnosis.List, notes []diagnosis.Text, err error)
 	// LogRetention reports what may discard the change log before the relay has read it. notes state limits that look safe,
 	// and risks that this user cannot check.
-	LogRetention(ctx context.Context, query Query) (problems []Problem, notes []string, err error)
+	LogRetention(ctx context.Context, query Query) (problems diagnosis.List, notes []diagnosis.Text, err error)
 	// IDRange reports an integer id that is close to its limit.
-	IDRange(ctx context.Context, query Query, table, column string) ([]Problem, error)
+	IDRange(ctx context.Context, query Query, table, column string) (diagnosis.List, error)
 	// Counter reads the counter that numbers a column, as it is now.
 	Counter(ctx context.Context, query Query, table, column string) (Counter, error)
 	// HiddenCascades returns a warning if the user lacks the privileges to see what a DELETE cascades to.
-	HiddenCascades(ctx context.Context, query Query, table, user string) string
+	HiddenCascades(ctx context.Context, query Query, table, user string) diagnosis.Text
 	// Explain starts a statement that returns a query's plan, with any row estimates as JSON.
 	Explain() string
 	Inbox() InboxQueries
@@ -227,9 +228,6 @@ type Standby struct {
 	Host  string
 	Query Query
 }
-
-// Problem is a diagnosis and its remedy.
-type Problem struct{ Evidence, Fix string }
 
 // InboxQueries inspect a consumer's tables.
 type InboxQueries struct {

@@ -4,12 +4,13 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 )
 
 // ApplyAsAdministrator is the remedy for a missing table that the configured user may not create.
-const ApplyAsAdministrator = "as an administrator, with the password in POSTRIDER_DATABASE_PASSWORD, " +
-	"run with this configuration: postrider schema apply --set database.user=ADMIN"
+var ApplyAsAdministrator = diagnosis.Say("as an administrator, with the password in POSTRIDER_DATABASE_PASSWORD, " +
+	"run with this configuration: ").Run("postrider schema apply --set database.user=ADMIN")
 
 // Grant returns the statement that gives the connected user privileges on a quoted table. It has a placeholder if the
 // server does not name the user.

@@ -1,6 +1,6 @@
 package db
 
-import "github.com/postrider/postrider/relay/internal/event"
+import "github.com/postrider/postrider/internal/base/diagnosis"
 
 // MissingError is the cause of an error that says that the outbox table does not exist.
 type MissingError struct {
@@ -13,14 +13,14 @@ func (m *MissingError) Error() string { return "the outbox does not exist" }
 func (m *MissingError) Unwrap() error { return m.Err }
 
 // Fix returns the remedies. They end with create, which says how to get a new outbox.
-func (m *MissingError) Fix(create string) string {
+func (m *MissingError) Fix(create diagnosis.Text) diagnosis.Text {
 	if m.File {
-		return "check the path in database.url\nfor a new database, start the service first, or " + create
+		return diagnosis.Say("check the path in database.url\nfor a new database, start the service first, or ").Then(create)
 	}
-	return "if it was renamed or has another name, set outbox.table\nfor a new outbox, " + create
+	return diagnosis.Say("if it was renamed or has another name, set outbox.table\nfor a new outbox, ").Then(create)
 }
 
 // Setup returns the error for an operator.
-func (m *MissingError) Setup(thing, reason string) *event.SetupError {
-	return &event.SetupError{Kind: event.SetupNotFound, Thing: thing, Reason: reason, Fix: m.Fix("run postrider schema apply"), Err: m}
+func (m *MissingError) Setup(thing, reason string) *diagnosis.Diagnosis {
+	return diagnosis.NotFound.New(thing, reason).Wrap(m).Then(m.Fix(diagnosis.Say("run ").Run("postrider schema apply")))
 }

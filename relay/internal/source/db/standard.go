@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 )
@@ -61,15 +62,19 @@ func (standard) Matching(columns []string, rows [][]string) string {
 }
 
 func (standard) ReserveID(context.Context, Query, Exec, string, string, int64) error { return nil }
-func (standard) UnreadSlots(context.Context, Query, int64, bool) ([]Problem, error)  { return nil, nil }
-func (standard) IDRange(context.Context, Query, string, string) ([]Problem, error)   { return nil, nil }
-func (standard) HiddenCascades(context.Context, Query, string, string) string        { return "" }
+func (standard) UnreadSlots(context.Context, Query, int64, bool) (diagnosis.List, error) {
+	return nil, nil
+}
+func (standard) IDRange(context.Context, Query, string, string) (diagnosis.List, error) {
+	return nil, nil
+}
+func (standard) HiddenCascades(context.Context, Query, string, string) diagnosis.Text { return nil }
 
-func (standard) LogRetention(context.Context, Query) ([]Problem, []string, error) {
+func (standard) LogRetention(context.Context, Query) (diagnosis.List, []diagnosis.Text, error) {
 	return nil, nil, nil
 }
 
-func (standard) Failover(context.Context, Query, []Standby, bool) ([]Problem, []string, error) {
+func (standard) Failover(context.Context, Query, []Standby, bool) (diagnosis.List, []diagnosis.Text, error) {
 	return nil, nil, nil
 }
 
@@ -158,11 +163,11 @@ func Argument(value *string, class string) any {
 	return *value
 }
 
-// OldestTransactions runs a query for who, age and fix.
-func OldestTransactions(ctx context.Context, query Query, all string, age time.Duration) (found []Problem, err error) {
-	rows, err := query(ctx, fmt.Sprintf("SELECT who, age, fix FROM (%s) t WHERE age >= %.0f ORDER BY age DESC LIMIT 10", all, age.Seconds()))
+// OldestTransactions runs a query for who, age, fix, and the statement that ends the fix.
+func OldestTransactions(ctx context.Context, query Query, all string, age time.Duration) (found diagnosis.List, err error) {
+	rows, err := query(ctx, fmt.Sprintf("SELECT who, age, fix, stmt FROM (%s) t WHERE age >= %.0f ORDER BY age DESC LIMIT 10", all, age.Seconds()))
 	for _, r := range rows {
-		found = append(found, Problem{fmt.Sprintf("%s: open for %ss", r[0].String, r[1].String), r[2].String})
+		found = append(found, &diagnosis.Diagnosis{Reason: fmt.Sprintf("%s: open for %ss", r[0].String, r[1].String), Fix: diagnosis.Say(r[2].String).SQL(r[3].String)})
 	}
 	return found, err
 }

@@ -5,6 +5,7 @@ package drivers
 import (
 	"context"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -30,8 +31,8 @@ func Connect(ctx context.Context, o event.StoreOptions) (table.Driver, error) {
 
 // UnknownScheme quotes nothing: in a malformed URL, the text before the first colon can hold a password.
 func UnknownScheme() error {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url",
-		Reason: "invalid or unsupported URL", Fix: "use postgres://, mysql://, mariadb:// or sqlite:"}
+	return diagnosis.Usage.New("database.url",
+		"invalid or unsupported URL").Say("use postgres://, mysql://, mariadb:// or sqlite:")
 }
 
 // Partitions returns how a database's partitions are maintained. SQLite has none.

@@ -17,7 +17,7 @@ func Missing(engine outbox.Dialect) error {
 	if engine != outbox.MySQL && engine != outbox.SQLite {
 		return nil
 	}
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url",
+	return &diagnosis.Diagnosis{Kind: diagnosis.Usage, Thing: "database.url",
 		Reason: "the build tag postrider_slim leaves out MySQL, MariaDB and SQLite", Fix: "use PostgreSQL, or build without the tag"}
 }
 

@@ -38,7 +38,7 @@ const (
 type Decision struct {
 	Relation Relation
 	Bound    Binding // It is the zero value if the name is free.
-	// Refusal is a *event.SetupError if the caller must not go on. With Provisional, running relays may yet lift it by
+	// Refusal is a Diagnosis if the caller must not go on. With Provisional, running relays may yet lift it by
 	// leaving the group or by following a restart, so the caller asks again until a dead one would have expired.
 	Refusal     error
 	Provisional bool

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 )
@@ -38,8 +39,8 @@ func TestDecide_AnotherServerProcessNeedsAKnownAddress(t *testing.T) {
 				require.Equal(t, Successor, d.Relation, c)
 				require.NoError(t, d.Refusal, c)
 			} else {
-				require.Contains(t, event.AsSetup(d.Refusal).Fix, "postrider lanes reset", c)
-				require.Contains(t, event.AsSetup(d.Refusal).Fix, `database.known_addresses: "`+c.after, c)
+				require.Contains(t, diagnosis.As(d.Refusal).Fix.String(), "postrider lanes reset", c)
+				require.Contains(t, diagnosis.As(d.Refusal).Fix.String(), `database.known_addresses: "`+c.after, c)
 			}
 		})
 	}

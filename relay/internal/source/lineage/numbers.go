@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
@@ -150,7 +151,7 @@ func (g *NumberGuard) look(ctx context.Context, replaced bool) error {
 		g.note(position.Numbers{Counted: c.Reached})
 	case c.Grant != "" && !g.warned:
 		g.warned = true
-		g.log.Warn("event ids are row numbers, and this user may not read their counter, so the relay may not notice if they start again", "advice", c.Grant)
+		g.log.Warn("event ids are row numbers, and this user may not read their counter, so the relay may not notice if they start again", "advice", diagnosis.SQL(c.Grant))
 	}
 	if g.readAt = time.Now(); g.refusal != nil {
 		task.Signal(g.wake)
@@ -159,14 +160,14 @@ func (g *NumberGuard) look(ctx context.Context, replaced bool) error {
 }
 
 func (g *NumberGuard) refuse(cause string, c db.Counter, known position.Numbers) error {
-	fix := "give the events new ids: stop all relays, and set outbox.event_id_prefix to a value that was never used; " +
-		"after a restore, consumers then apply an event again if the relay repeats it"
+	fix := diagnosis.Say("give the events new ids: stop all relays, and set outbox.event_id_prefix to a value that was never used; " +
+		"after a restore, consumers then apply an event again if the relay repeats it")
 	if c.Raise != nil {
-		fix += "\nor, if no row was written since the numbers went back, keep the ids by raising the counter: " + c.Raise(known.Published+max(known.Published/4, raiseMargin))
+		fix = fix.Say("\nor, if no row was written since the numbers went back, keep the ids by raising the counter: ").Then(c.Raise(known.Published + max(known.Published/4, raiseMargin)))
 	}
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + g.table,
-		Reason: "event ids are its row numbers, and " + cause + ", so consumers would drop new events as duplicates",
-		Fix:    fix + "\nsee docs/runbook.md#truncated-recreated-and-restored-tables"}
+	return diagnosis.Conflict.New("table "+g.table,
+		"event ids are its row numbers, and "+cause+", so consumers would drop new events as duplicates").
+		Then(fix.Say("\nsee docs/runbook.md#truncated-recreated-and-restored-tables"))
 }
 
 // raiseMargin covers what was published after the numbers were last stored.

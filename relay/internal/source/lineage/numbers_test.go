@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
@@ -45,9 +46,9 @@ func TestNumberGuard_ReadsTheCounterOnlyForLowNumbers(t *testing.T) {
 	require.NoError(t, table.publish(1, "a"), "a replay")
 
 	table.counter = 1
-	refusal := event.AsSetup(table.publish(1, "b"))
+	refusal := diagnosis.As(table.publish(1, "b"))
 	require.NotNil(t, refusal)
-	require.Equal(t, event.SetupConflict, refusal.Kind)
+	require.Equal(t, diagnosis.Conflict, refusal.Kind)
 	require.Error(t, table.publish(101, "c"), "a refusal lasts")
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -15,7 +16,7 @@ func (s *tableDriver) describe(a *sqlstore.Admin) {
 	a.Dialect, a.ReusesIDs = l.dialect(), !id.Generated // InnoDB's counter survives a restart.
 	a.Indexes = sqlstore.Indexes{IDSource: l.table + l.force(l.uniqueIndex()), NewSource: l.table + l.plan.statusIndex, RareSource: l.table + l.plan.statusIndex}
 	if l.is.Scheduled != "FALSE" && l.NullableRetryTime && !l.DefaultRetryTime && l.plan.line == l.is.Pending {
-		a.ScheduleIndex = fmt.Sprintf("CREATE INDEX %s ON %s (%s, %s, %s)", scheduleIndex, l.table, col(l.cols.Status), col(l.cols.NextRetryAt), col(l.cols.ID))
+		a.ScheduleIndex = diagnosis.SQL(fmt.Sprintf("CREATE INDEX %s ON %s (%s, %s, %s)", scheduleIndex, l.table, col(l.cols.Status), col(l.cols.NextRetryAt), col(l.cols.ID)))
 	}
 	// An ENUM is indexed by position but compared as text, so its index serves no range.
 	if c, _ := l.catalog.column(l.cols.Status); l.plan.statusIndex != "" && c.Type != "enum" {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -45,7 +45,7 @@ func ident(name string) string { return outbox.MySQL.QuoteIdent(name) }
 func readCatalog(ctx context.Context, db *sql.DB, s server, spec string) (catalog, error) {
 	parts, err := outbox.SplitTable(spec)
 	if err != nil {
-		return catalog{}, usage("outbox.table", err.Error(), "use the table name exactly as it appears in the database")
+		return catalog{}, usage("outbox.table", err.Error(), diagnosis.Say("use the table name exactly as it appears in the database"))
 	}
 	c := catalog{schema: s.database, name: parts[len(parts)-1]}
 	if len(parts) == 2 {
@@ -74,8 +74,8 @@ func (c *catalog) table() string { return ident(c.schema) + "." + ident(c.name) 
 
 // right is a set-up error about a missing right, with the statement that gives it.
 func (c *catalog) right(s server, reason, rights string, err error) error {
-	return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + c.table(), Reason: reason, Err: err,
-		Fix: fmt.Sprintf("GRANT %s ON %s TO %s", rights, c.table(), s.user)}
+	return diagnosis.Permission.New("table "+c.table(), reason).Wrap(err).
+		SQL(fmt.Sprintf("GRANT %s ON %s TO %s", rights, c.table(), s.user))
 }
 
 func (c *catalog) missing(ctx context.Context, db *sql.DB) error {
@@ -100,10 +100,10 @@ func (c *catalog) readKind(ctx context.Context, db *sql.DB) error {
 	case err != nil:
 		return fmt.Errorf("inspect table %s: %w", c.table(), err)
 	case kind != "BASE TABLE" && kind != "SYSTEM VERSIONED":
-		return usage("table "+c.table(), "is a "+strings.ToLower(kind), "set outbox.table to the underlying table")
+		return usage("table "+c.table(), "is a "+strings.ToLower(kind), diagnosis.Say("set outbox.table to the underlying table"))
 	case engine.String != "InnoDB":
 		return usage("table "+c.table(), fmt.Sprintf("uses the non-transactional engine %s, so events of rolled-back transactions would be sent", engine.String),
-			backend.BlocksWriters+"ALTER TABLE "+c.table()+" ENGINE = InnoDB")
+			diagnosis.Say(backend.BlocksWriters).SQL("ALTER TABLE "+c.table()+" ENGINE = InnoDB"))
 	}
 	return nil
 }

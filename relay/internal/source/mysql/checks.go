@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
@@ -29,8 +29,8 @@ func (s *tableDriver) CheckServer(ctx context.Context) error {
 	if err := cmp.Or(err, onPrimary(ctx, s.db)); err != nil || len(readOnly) == 0 {
 		return err
 	}
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "server", Reason: "is read-only (transaction_read_only)",
-		Fix: "point database.url at the primary\nif this is the primary, find out why transaction_read_only is ON"}
+	return diagnosis.Usage.New("server", "is read-only (transaction_read_only)").
+		Say("point database.url at the primary\nif this is the primary, find out why transaction_read_only is ON")
 }
 
 func (l *layout) noteJSON() {
@@ -49,7 +49,7 @@ func (l *layout) checkIDs() error {
 	l.ids.Unsigned = strings.Contains(c.FullType, "unsigned")
 	if !l.catalog.unique(l.cols.ID) {
 		return usage(thing, "has no single-column unique index, so a status update could match two rows or lock unrelated ones",
-			"ALTER TABLE "+l.table+" ADD UNIQUE ("+col(c.Name)+")")
+			diagnosis.SQL("ALTER TABLE "+l.table+" ADD UNIQUE ("+col(c.Name)+")"))
 	}
 	if l.cols.EventID == "" {
 		l.Diagnoses.Note("no event id column is mapped; using the row id as the event id")

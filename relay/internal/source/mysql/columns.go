@@ -24,9 +24,9 @@ func (l *layout) checkAutoUpdates(ctx context.Context, db *sql.DB, s server) err
 		case err == nil:
 			l.catalog.preserved = append(l.catalog.preserved, name)
 		case number(err) == errNoColumnRight, number(err) == errNoTableRight:
-			l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TablePrivileges, Severity: diagnosis.Fault,
-				Cause: fmt.Sprintf("column %q is ON UPDATE CURRENT_TIMESTAMP, and keeping its value needs a privilege", name),
-				Lead:  ": ", Steps: []string{fmt.Sprintf("GRANT UPDATE (%s) ON %s TO %s", col(name), l.table, s.user)}})
+			l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TablePrivileges,
+				Reason: fmt.Sprintf("column %q is ON UPDATE CURRENT_TIMESTAMP, and keeping its value needs a privilege", name),
+				Lead:   ": ", Fix: diagnosis.SQL(fmt.Sprintf("GRANT UPDATE (%s) ON %s TO %s", col(name), l.table, s.user))})
 		default:
 			return fmt.Errorf("check write access to %s: %w", l.table, err)
 		}
@@ -58,8 +58,8 @@ func (l *layout) checkCharsets(ctx context.Context, db *sql.DB) {
 		if atRisk && slices.Contains(textTypes, c.Type) && !slices.Contains(losslessCharsets, c.Charset) {
 			cause := fmt.Sprintf(`column %q has character set %s: a writer without strict sql_mode stores "?" for characters `+
 				"outside it, such as emoji; convert it to utf8mb4", c.Name, c.Charset)
-			if convert := l.convertColumn(ctx, db, c); convert != "" {
-				l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TableWarning, Severity: diagnosis.Fault, Cause: cause, Steps: []string{convert}})
+			if convert := l.convertColumn(ctx, db, c); convert != nil {
+				l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TableWarning, Reason: cause, Fix: convert})
 			} else {
 				l.Diagnoses.Warn(cause)
 			}
@@ -72,19 +72,19 @@ var widerText = map[string]string{"tinytext": "text", "text": "mediumtext", "med
 
 // convertColumn returns the statement to run, unless the user may not see the column's
 // definition. MODIFY drops every attribute that it does not repeat.
-func (l *layout) convertColumn(ctx context.Context, db *sql.DB, c column) string {
+func (l *layout) convertColumn(ctx context.Context, db *sql.DB, c column) diagnosis.Text {
 	var name, create string
 	if db.QueryRowContext(ctx, "SHOW CREATE TABLE "+l.table).Scan(&name, &create) != nil {
-		return ""
+		return nil
 	}
 	head := col(c.Name) + " " + c.FullType
 	attributes := regexp.MustCompile(`(?m)^ +` + regexp.QuoteMeta(head) + `(?: CHARACTER SET \w+)?(?: COLLATE \w+)?(.*?),?$`).FindStringSubmatch(create)
 	if attributes == nil {
-		return ""
+		return nil
 	}
 	head = col(c.Name) + " " + cmp.Or(widerText[c.FullType], c.FullType)
 	if head += " CHARACTER SET utf8mb4"; !c.anyCase {
 		head += " COLLATE utf8mb4_bin"
 	}
-	return backend.BlocksWriters + "ALTER TABLE " + l.table + " MODIFY " + head + attributes[1]
+	return diagnosis.Say(backend.BlocksWriters).SQL("ALTER TABLE " + l.table + " MODIFY " + head + attributes[1])
 }

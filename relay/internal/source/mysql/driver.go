@@ -9,6 +9,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/locksession"
@@ -58,9 +59,9 @@ func TableAccess(ctx context.Context, o event.StoreOptions) (table.Driver, error
 
 func (s *tableDriver) explainOpen(err error) error {
 	if s.db != nil && tookTooLong(err) { // the server has answered before
-		return &event.SetupError{Kind: event.SetupUnreachable, Thing: fmt.Sprintf("table %q", s.options.Table.Name), Err: err,
-			Reason: fmt.Sprintf("query timed out after %s, although the server is reachable", s.options.StatementTimeout),
-			Fix:    "wait for the blocking ALTER TABLE or LOCK TABLES to finish; find it with SHOW PROCESSLIST"}
+		return diagnosis.Unreachable.New(fmt.Sprintf("table %q", s.options.Table.Name),
+			fmt.Sprintf("query timed out after %s, although the server is reachable", s.options.StatementTimeout)).Wrap(err).
+			Say("wait for the blocking ALTER TABLE or LOCK TABLES to finish; find it with SHOW PROCESSLIST")
 	}
 	privileges := markPrivileges
 	if s.options.Table.AfterSend == "delete" && !s.options.ReadOnly {

@@ -13,8 +13,8 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -77,22 +77,22 @@ func again(ctx context.Context, f func() error) error {
 
 // setup turns what the server or the network says while opening into an error with the next step.
 func setup(err error, c *driver.Config) error {
-	if err == nil || event.AsSetup(err) != nil {
+	if err == nil || diagnosis.As(err) != nil {
 		return err
 	}
-	e := &event.SetupError{Kind: event.SetupPermission, Thing: fmt.Sprintf("server %s", c.Addr), Err: err}
+	e := &diagnosis.Diagnosis{Kind: diagnosis.Permission, Thing: fmt.Sprintf("server %s", c.Addr), Err: err}
 	login := fmt.Sprintf("user %q", c.User)
 	var netErr net.Error
 	switch number(err) {
 	case errAccessDenied:
 		e.Reason = login + " was denied access: wrong user or password"
-		e.Fix = dburl.CheckLogin
+		e.Fix = diagnosis.Say(dburl.CheckLogin)
 		if c.Passwd == "" {
-			e.Reason, e.Fix = login+" was denied access: no password was given", "set POSTRIDER_DATABASE_PASSWORD"
+			e.Reason, e.Fix = login+" was denied access: no password was given", diagnosis.Say("set POSTRIDER_DATABASE_PASSWORD")
 		}
 	case errPluginNotLoaded: // MySQL 8.4 also gives this answer for some unknown users
 		e.Reason = login + " was denied access: wrong user, or its authentication plugin is disabled"
-		e.Fix = "check database.user\nor change the plugin of that user to caching_sha2_password, with ALTER USER"
+		e.Fix = diagnosis.Say("check database.user\nor change the plugin of that user to caching_sha2_password, with ALTER USER")
 	case errNoDatabaseRight:
 		e.Reason = fmt.Sprintf("%s was denied access to database %q", login, c.DBName)
 		account := quote(c.User)
@@ -103,30 +103,30 @@ func setup(err error, c *driver.Config) error {
 		hidden := &backend.HiddenError{Engine: outbox.MySQL, Schema: c.DBName, User: account, AtLogin: true, Err: err}
 		e.Fix, e.Err = hiddenFix(hidden, markPrivileges, unnamedTable), hidden
 	case errUnknownDatabase:
-		e.Kind, e.Reason, e.Fix = event.SetupNotFound, fmt.Sprintf("has no database %q", c.DBName), "correct the database name in database.url"
+		e.Kind, e.Reason, e.Fix = diagnosis.NotFound, fmt.Sprintf("has no database %q", c.DBName), diagnosis.Say("correct the database name in database.url")
 	case errHostBlocked, errHostNotAllowed:
-		e.Reason, e.Fix = "rejects connections from this host", "create the user for this host\nor run mysqladmin flush-hosts"
+		e.Reason, e.Fix = "rejects connections from this host", diagnosis.Say("create the user for this host\nor run mysqladmin flush-hosts")
 	case errPasswordExpired:
-		e.Reason, e.Fix = "the password of "+login+" has expired", "set a new one with ALTER USER"
+		e.Reason, e.Fix = "the password of "+login+" has expired", diagnosis.Say("set a new one with ALTER USER")
 	case errTLSRequired:
-		e.Kind, e.Reason, e.Fix = event.SetupUsage, "requires an encrypted connection", "add tls=true to database.url"
+		e.Kind, e.Reason, e.Fix = diagnosis.Usage, "requires an encrypted connection", diagnosis.Say("add tls=true to database.url")
 	case errTooManyConnections:
-		e.Kind, e.Reason, e.Fix = event.SetupUnreachable, "has too many connections", "raise max_connections"
+		e.Kind, e.Reason, e.Fix = diagnosis.Unreachable, "has too many connections", diagnosis.Say("raise max_connections")
 	case errReadOnlyServer: // so it is while a replica takes over
-		e.Kind, e.Reason, e.Fix = event.SetupUnreachable, "is read-only: "+reason(err), "wait for the failover to finish\nor point database.url at the primary"
+		e.Kind, e.Reason, e.Fix = diagnosis.Unreachable, "is read-only: "+reason(err), diagnosis.Say("wait for the failover to finish\nor point database.url at the primary")
 	case errReadOnlyTx:
-		e.Kind, e.Reason, e.Fix = event.SetupUsage, "is read-only", "point database.url at the primary"
+		e.Kind, e.Reason, e.Fix = diagnosis.Usage, "is read-only", diagnosis.Say("point database.url at the primary")
 	case 0:
 		switch {
 		case errors.Is(err, driver.ErrNoTLS):
-			e.Kind, e.Reason, e.Fix = event.SetupUsage, "does not support TLS", "enable TLS on the server\nor set tls=preferred in database.url if the network is trusted"
+			e.Kind, e.Reason, e.Fix = diagnosis.Usage, "does not support TLS", diagnosis.Say("enable TLS on the server\nor set tls=preferred in database.url if the network is trusted")
 		case errors.Is(err, driver.ErrCleartextPassword):
-			e.Kind, e.Reason = event.SetupUsage, "requests the password of "+login+" in clear text, which requires verified TLS"
-			e.Fix = "set tls=true in database.url, and tls_ca if the server's CA is private\nor, for a tunnel on a loopback address or Unix socket, set allowCleartextPasswords=true"
+			e.Kind, e.Reason = diagnosis.Usage, "requests the password of "+login+" in clear text, which requires verified TLS"
+			e.Fix = diagnosis.Say("set tls=true in database.url, and tls_ca if the server's CA is private\nor, for a tunnel on a loopback address or Unix socket, set allowCleartextPasswords=true")
 		case isTLS(err):
-			e.Kind, e.Reason, e.Fix = event.SetupUsage, "certificate verification failed: "+reason(err), "set tls_ca to the CA certificate\nor set tls_server_name to the name in the server's certificate"
+			e.Kind, e.Reason, e.Fix = diagnosis.Usage, "certificate verification failed: "+reason(err), diagnosis.Say("set tls_ca to the CA certificate\nor set tls_server_name to the name in the server's certificate")
 		case errors.Is(err, context.DeadlineExceeded), errors.As(err, &netErr), errors.Is(err, driver.ErrInvalidConn), strings.Contains(err.Error(), "bad connection"):
-			e.Kind, e.Reason, e.Fix = event.SetupUnreachable, "is unreachable: "+reason(err), "start the server\nor correct the host and port in database.url"
+			e.Kind, e.Reason, e.Fix = diagnosis.Unreachable, "is unreachable: "+reason(err), diagnosis.Say("start the server\nor correct the host and port in database.url")
 		default:
 			return err
 		}
@@ -152,16 +152,16 @@ func adviseGrant(err error, privileges []string, table string) (user string) {
 	if parts, invalid := outbox.SplitTable(table); invalid == nil && (len(parts) == 1 || parts[0] == hidden.Schema) {
 		name = ident(parts[len(parts)-1])
 	}
-	event.AsSetup(err).Fix = hiddenFix(hidden, privileges, name)
+	diagnosis.As(err).Fix = hiddenFix(hidden, privileges, name)
 	return hidden.User
 }
 
-func hiddenFix(hidden *backend.HiddenError, privileges []string, table string) string {
+func hiddenFix(hidden *backend.HiddenError, privileges []string, table string) diagnosis.Text {
 	grant := fmt.Sprintf("GRANT %s ON %s.%s TO %s", strings.Join(privileges, ", "), ident(hidden.Schema), table, hidden.User)
 	if hidden.AtLogin {
-		return "check the database name in database.url\nor, for the outbox table: " + grant
+		return diagnosis.Say("check the database name in database.url\nor, for the outbox table: ").SQL(grant)
 	}
-	return grant
+	return diagnosis.SQL(grant)
 }
 
 // lockRefused explains the refusal of Percona XtraDB Cluster, whose locks hold on one node: enough for relays that all
@@ -170,8 +170,8 @@ func lockRefused(err error) error {
 	if !strings.Contains(err.Error(), "pxc_strict_mode") {
 		return err
 	}
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "server", Reason: "does not allow the advisory locks that coordinate relays: " + reason(err), Err: err,
-		Fix: "if all clients, including the relays, write to one node, run on each node: SET GLOBAL pxc_strict_mode = MASTER"}
+	return diagnosis.Usage.New("server", "does not allow the advisory locks that coordinate relays: "+reason(err)).Wrap(err).
+		Say("if all clients, including the relays, write to one node, run on each node: ").SQL("SET GLOBAL pxc_strict_mode = MASTER")
 }
 
 func isTLS(err error) bool {
@@ -195,8 +195,8 @@ func reason(err error) string {
 
 // nameLogin points the remedy for a wrong password at the file that it came from, if any.
 func nameLogin(err error, url string) error {
-	if e := event.AsSetup(err); e != nil && e.Fix == dburl.CheckLogin {
-		e.Fix = dburl.LoginFix(url)
+	if e := diagnosis.As(err); e != nil && e.Fix.String() == dburl.CheckLogin {
+		e.Fix = diagnosis.Say(dburl.LoginFix(url))
 	}
 	return err
 }

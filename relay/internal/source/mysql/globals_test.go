@@ -19,6 +19,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -59,7 +60,7 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 			t.Run("read_only", func(t *testing.T) {
 				set(t, "read_only", "1")
 				for _, as := range []string{u.String(), dsn} {
-					refused(t, as, ownTable(), event.SetupUnreachable, "read-only", "read_only")
+					refused(t, as, ownTable(), diagnosis.Unreachable, "read-only", "read_only")
 				}
 			})
 			// Sessions outlive a switch-over, and what was marked since on the new primary is NEW on the old one.
@@ -89,12 +90,12 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 			})
 			t.Run("read-only transactions", func(t *testing.T) {
 				set(t, readOnly, "1")
-				refused(t, u.String(), ownTable(), event.SetupUsage, "read-only")
+				refused(t, u.String(), ownTable(), diagnosis.Usage, "read-only")
 			})
 			t.Run("not strict", func(t *testing.T) {
 				set(t, "sql_mode", "'NO_BACKSLASH_ESCAPES'")
 				s := openStore(t, u.String(), ownTable())
-				require.Contains(t, strings.Join(s.Diagnoses().Notices(), "\n"), "not in STRICT mode")
+				require.Contains(t, strings.Join(diagnosis.Strings(s.Diagnoses().Notices()), "\n"), "not in STRICT mode")
 				works(t, s, u.String(), v, `it's a \ "quoted" key`)
 			})
 			t.Run("sessions that begin otherwise", func(t *testing.T) {
@@ -104,7 +105,7 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 			t.Run("SERIALIZABLE", func(t *testing.T) {
 				set(t, isolation, "'SERIALIZABLE'")
 				s := openStore(t, u.String(), ownTable())
-				require.Contains(t, strings.Join(s.Diagnoses().Notices(), "\n"), "SERIALIZABLE")
+				require.Contains(t, strings.Join(diagnosis.Strings(s.Diagnoses().Notices()), "\n"), "SERIALIZABLE")
 				works(t, s, u.String(), v, "serial")
 			})
 			t.Run("another time zone", func(t *testing.T) {
@@ -129,7 +130,7 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 					set(t, "require_secure_transport", "1")
 					u := *u
 					u.RawQuery = "tls=false"
-					refused(t, u.String(), ownTable(), event.SetupUsage, "requires an encrypted connection")
+					refused(t, u.String(), ownTable(), diagnosis.Usage, "requires an encrypted connection")
 					u.RawQuery = ""
 					openStore(t, u.String(), ownTable())
 				})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/relaytest"
 )
@@ -23,7 +24,7 @@ func TestLanes_Refused(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, _ := v.newDatabase(t, "")
 		_, err := openWithDriver(t.Context(), event.StoreOptions{URL: dsn, Table: ownTable(), Claim: event.ClaimLanes})
-		require.Equal(t, "relay.lanes", event.AsSetup(err).Thing)
+		require.Equal(t, "relay.lanes", diagnosis.As(err).Thing)
 		s := openStore(t, dsn, ownTable())
 		require.ErrorContains(t, s.Own(t.Context(), nil), "claim: single")
 	})

@@ -39,7 +39,7 @@ type layout struct {
 	scan    scan.Table
 }
 
-// newLayout makes the checks that only MySQL needs. Every problem is a *event.SetupError.
+// newLayout makes the checks that only MySQL needs. Every problem is a Diagnosis.
 func newLayout(ctx context.Context, db *sql.DB, s server, c catalog, t *table.Layout) (*layout, error) {
 	o := t.Options
 	l := &layout{Layout: t, table: c.table(), catalog: c, cols: t.Columns, own: o.Table.Own, delete: o.Table.AfterSend == "delete",

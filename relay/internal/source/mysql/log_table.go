@@ -14,6 +14,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
@@ -32,7 +33,7 @@ func OpenLogTable(ctx context.Context, url string, table event.Table) (_ *sqlsto
 		if ctx.Err() == nil {
 			err = nameLogin(setup(err, c), url)
 			if user := adviseGrant(err, []string{"SELECT"}, table.Name); user != "" {
-				event.AsSetup(err).Fix += "\nto read the binlog, which holds the changes of every database: GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + user
+				diagnosis.As(err).Fix = diagnosis.As(err).Fix.Say("\nto read the binlog, which holds the changes of every database: ").SQL("GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + user)
 			}
 		}
 	}()
@@ -146,7 +147,7 @@ func (l *logLayout) checkDecodable() error {
 		types := map[string][]string{"payload": body, "headers": body, "message_key": key, "aggregate_id": key, "status": status}[field.Name]
 		if c, mapped := l.catalog.column(*field.Column); mapped && types != nil && !slices.Contains(types, c.Type) {
 			return usage(fmt.Sprintf("column %s of table %s", col(c.Name), l.table),
-				fmt.Sprintf("is %s, but outbox.columns.%s needs one of %s", c.FullType, field.Name, strings.Join(types, ", ")), "map another column, or change its type")
+				fmt.Sprintf("is %s, but outbox.columns.%s needs one of %s", c.FullType, field.Name, strings.Join(types, ", ")), diagnosis.Say("map another column, or change its type"))
 		}
 	}
 	return nil

@@ -11,11 +11,12 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // refused opens and expects a set-up error that names a next step.
-func refused(t *testing.T, dsn string, table event.Table, kind event.SetupKind, says ...string) *event.SetupError {
+func refused(t *testing.T, dsn string, table event.Table, kind diagnosis.Kind, says ...string) *diagnosis.Diagnosis {
 	t.Helper()
 	o := event.StoreOptions{URL: dsn, Table: table, Claim: event.ClaimRows}
 	if table.Columns.Status == "" {
@@ -25,10 +26,10 @@ func refused(t *testing.T, dsn string, table event.Table, kind event.SetupKind, 
 	if err == nil {
 		_ = s.Close()
 	}
-	e := event.AsSetup(err)
+	e := diagnosis.As(err)
 	require.NotNil(t, e, "%v", err)
 	require.Equal(t, kind, e.Kind, "%v", err)
-	require.NotEmpty(t, e.Fix)
+	require.NotEmpty(t, e.Fix.String())
 	for _, text := range says {
 		require.ErrorContains(t, err, text)
 	}
@@ -45,22 +46,22 @@ func TestOpen_server_faults(t *testing.T) {
 			change(u)
 			return u.String()
 		}
-		e := refused(t, with(func(u *url.URL) { u.Host = "127.0.0.1:1" }), ownTable(), event.SetupUnreachable,
+		e := refused(t, with(func(u *url.URL) { u.Host = "127.0.0.1:1" }), ownTable(), diagnosis.Unreachable,
 			"127.0.0.1:1", "is unreachable")
 		require.Error(t, e.Unwrap())
-		refused(t, with(func(u *url.URL) { u.Path = "/no_such_database" }), ownTable(), event.SetupNotFound,
+		refused(t, with(func(u *url.URL) { u.Path = "/no_such_database" }), ownTable(), diagnosis.NotFound,
 			`"no_such_database"`)
 		e = refused(t, with(func(u *url.URL) { u.User = url.UserPassword("root", secret) }), ownTable(),
-			event.SetupPermission, `user "root"`)
+			diagnosis.Permission, `user "root"`)
 		require.NotContains(t, e.Unwrap().Error(), secret)
 		refused(t, with(func(u *url.URL) { u.User = url.UserPassword("nobody_here", secret) }), ownTable(),
-			event.SetupPermission, "nobody_here")
+			diagnosis.Permission, "nobody_here")
 		// MySQL makes itself a certificate that nobody signed; MariaDB 10.11 speaks no TLS unless told to.
 		want := "certificate verification failed"
 		if v == mariadbServer {
 			want = "does not support TLS"
 		}
-		refused(t, with(func(u *url.URL) { u.RawQuery = "tls=true" }), ownTable(), event.SetupUsage, want)
+		refused(t, with(func(u *url.URL) { u.RawQuery = "tls=true" }), ownTable(), diagnosis.Usage, want)
 		for _, ok := range []string{"tls=preferred", "tls=false", ""} {
 			s, err := openWithDriver(t.Context(), event.StoreOptions{URL: with(func(u *url.URL) { u.RawQuery = ok }),
 				Table: ownTable()})
@@ -77,36 +78,36 @@ func TestOpen_table_faults(t *testing.T) {
 		for _, c := range []struct {
 			name, ddl string
 			table     func(*event.Table)
-			kind      event.SetupKind
+			kind      diagnosis.Kind
 			says      string
 		}{
-			{"missing table", "", func(t *event.Table) { t.Name = "outbox" }, event.SetupNotFound,
+			{"missing table", "", func(t *event.Table) { t.Name = "outbox" }, diagnosis.NotFound,
 				"does not exist (the database has outbox_events"},
-			{"bad name", "", func(t *event.Table) { t.Name = "a.b.c" }, event.SetupUsage, "outbox.table"},
-			{"missing column", "", func(t *event.Table) { t.Columns.Payload = "body|data" }, event.SetupUsage,
+			{"bad name", "", func(t *event.Table) { t.Name = "a.b.c" }, diagnosis.Usage, "outbox.table"},
+			{"missing column", "", func(t *event.Table) { t.Columns.Payload = "body|data" }, diagnosis.Usage,
 				`no column "body" or "data" for payload`},
-			{"missing columns", "", func(t *event.Table) { t.Columns.Topic, t.Columns.MessageKey = "dest", "k" }, event.SetupUsage,
+			{"missing columns", "", func(t *event.Table) { t.Columns.Topic, t.Columns.MessageKey = "dest", "k" }, diagnosis.Usage,
 				`no column "dest" for topic, "k" for message_key (it has`},
-			{"no payload", "", func(t *event.Table) { t.Columns.Payload = "" }, event.SetupUsage, "id and payload"},
-			{"uuid as id", "", func(t *event.Table) { t.Columns.ID = "event_id" }, event.SetupUsage,
+			{"no payload", "", func(t *event.Table) { t.Columns.Payload = "" }, diagnosis.Usage, "id and payload"},
+			{"uuid as id", "", func(t *event.Table) { t.Columns.ID = "event_id" }, diagnosis.Usage,
 				"does not reflect insertion order"},
 			{"id without an index", "CREATE TABLE x_noindex (id BIGINT, n BIGINT AUTO_INCREMENT PRIMARY KEY, payload TEXT)",
-				bare("x_noindex"), event.SetupUsage, "no single-column unique index"},
+				bare("x_noindex"), diagnosis.Usage, "no single-column unique index"},
 			{"time is text", "CREATE TABLE x_time (" + columns + ", status VARCHAR(9), retry_count INT, next_retry_at VARCHAR(30))",
-				small("x_time"), event.SetupUsage, "cannot be used with relay.claim: rows"},
+				small("x_time"), diagnosis.Usage, "cannot be used with relay.claim: rows"},
 			{"no time", "CREATE TABLE x_notime (" + columns + ", status VARCHAR(9), retry_count INT)",
-				func(t *event.Table) { small("x_notime")(t); t.Columns.NextRetryAt = "" }, event.SetupUsage, "cannot be used with relay.claim: rows"},
+				func(t *event.Table) { small("x_notime")(t); t.Columns.NextRetryAt = "" }, diagnosis.Usage, "cannot be used with relay.claim: rows"},
 			{"enum", "CREATE TABLE x_enum (" + columns + ", status ENUM('NEW','SENT','FAILED','DEAD'), retry_count INT, next_retry_at DATETIME(6), updated_at DATETIME(6))",
-				small("x_enum"), event.SetupUsage, `does not allow "SENDING"`},
+				small("x_enum"), diagnosis.Usage, `does not allow "SENDING"`},
 			{"check", "CREATE TABLE x_check (" + columns + ", status VARCHAR(9) CHECK (status IN ('NEW','SENDING','SENT','FAILED')), retry_count INT, next_retry_at DATETIME(6), updated_at DATETIME(6))",
-				small("x_check"), event.SetupUsage, `does not allow "DEAD"`},
+				small("x_check"), diagnosis.Usage, `does not allow "DEAD"`},
 			{"too narrow", "CREATE TABLE x_narrow (" + columns + ", status VARCHAR(4), retry_count INT, next_retry_at DATETIME(6), updated_at DATETIME(6))",
-				small("x_narrow"), event.SetupUsage, "varchar(4)"},
+				small("x_narrow"), diagnosis.Usage, "varchar(4)"},
 			{"view", "CREATE VIEW x_view AS SELECT * FROM outbox_events", func(t *event.Table) { t.Name = "x_view" },
-				event.SetupUsage, "is a view"},
+				diagnosis.Usage, "is a view"},
 			{"no transactions", "CREATE TABLE x_isam (" + columns + ") ENGINE = MyISAM", bare("x_isam"),
-				event.SetupUsage, "non-transactional engine"},
-			{"no such zone", "", func(t *event.Table) { t.Own, t.TimeZone = false, "Mars/Olympus" }, event.SetupUsage,
+				diagnosis.Usage, "non-transactional engine"},
+			{"no such zone", "", func(t *event.Table) { t.Own, t.TimeZone = false, "Mars/Olympus" }, diagnosis.Usage,
 				"unknown time zone"},
 		} {
 			if c.ddl != "" {
@@ -147,8 +148,8 @@ func TestOpen_locked_table(t *testing.T) {
 		_, err = busy.ExecContext(t.Context(), "LOCK TABLES outbox_events WRITE")
 		require.NoError(t, err)
 		_, err = openWithDriver(t.Context(), event.StoreOptions{URL: dsn, Table: ownTable(), StatementTimeout: 3 * time.Second})
-		require.NotNil(t, event.AsSetup(err), "%v", err)
-		require.Equal(t, event.SetupUnreachable, event.AsSetup(err).Kind)
+		require.NotNil(t, diagnosis.As(err), "%v", err)
+		require.Equal(t, diagnosis.Unreachable, diagnosis.As(err).Kind)
 		require.ErrorContains(t, err, `table "outbox_events": query timed out after 3s, although the server is reachable; wait for the blocking ALTER TABLE or LOCK TABLES to finish`)
 	})
 }
@@ -159,7 +160,7 @@ func TestOpen_recognizes_the_servers_own_time_limit(t *testing.T) {
 		dsn, _ := v.newDatabase(t, "")
 		s := openStore(t, dsn, ownTable())
 		err := s.explainOpen(readable(t.Context(), s.db, "/*M! SET STATEMENT max_statement_time = 0.01 FOR */ SELECT /*+ MAX_EXECUTION_TIME(10) */ 1 FROM postrider_schema WHERE SLEEP(1) = 0"))
-		require.NotNil(t, event.AsSetup(err), "%v", err)
+		require.NotNil(t, diagnosis.As(err), "%v", err)
 		require.ErrorContains(t, err, "although the server is reachable")
 	})
 }
@@ -176,7 +177,7 @@ func TestOpen_rights(t *testing.T) {
 		t.Cleanup(func() { _, _ = db.ExecContext(context.Background(), "DROP USER "+name+"@'%'") })
 		u.User = url.UserPassword(name, secret)
 
-		e := refused(t, u.String(), ownTable(), event.SetupPermission, "was denied access to database")
+		e := refused(t, u.String(), ownTable(), diagnosis.Permission, "was denied access to database")
 		require.NotContains(t, e.Unwrap().Error(), secret)
 		_, err = db.ExecContext(t.Context(), "GRANT SELECT (id) ON outbox_events TO "+name+"@'%'") // lets it into the database
 		require.NoError(t, err)
@@ -188,12 +189,12 @@ func TestOpen_rights(t *testing.T) {
 				require.NoError(t, s.Close())
 				return
 			}
-			e := event.AsSetup(err)
+			e := diagnosis.As(err)
 			require.NotNil(t, e, "%v", err)
-			require.Equal(t, event.SetupPermission, e.Kind, "%v", err)
-			require.True(t, strings.HasPrefix(e.Fix, "GRANT "), e.Fix)
-			_, err = db.ExecContext(t.Context(), strings.ReplaceAll(e.Fix, "\n", ";"))
-			require.NoError(t, err, e.Fix)
+			require.Equal(t, diagnosis.Permission, e.Kind, "%v", err)
+			require.True(t, strings.HasPrefix(e.Fix.String(), "GRANT "), e.Fix.String())
+			_, err = db.ExecContext(t.Context(), strings.ReplaceAll(e.Fix.String(), "\n", ";"))
+			require.NoError(t, err, e.Fix.String())
 		}
 		require.Fail(t, "the statements given were not enough")
 	})
@@ -212,12 +213,12 @@ func TestOpen_read_only(t *testing.T) {
 		require.NoError(t, err)
 		defer db.Close()
 		err = (&tableDriver{db: db, options: s.options}).CheckServer(t.Context())
-		e := event.AsSetup(err)
+		e := diagnosis.As(err)
 		require.NotNil(t, e, "%v", err)
 		require.ErrorContains(t, err, "read-only")
-		require.Contains(t, e.Fix, "primary")
+		require.Contains(t, e.Fix.String(), "primary")
 	})
-	e := event.AsSetup(setup(&driver.MySQLError{Number: errReadOnlyServer,
+	e := diagnosis.As(setup(&driver.MySQLError{Number: errReadOnlyServer,
 		Message: "running with the --read-only option"}, driver.NewConfig()))
 	require.ErrorContains(t, e, "read-only")
 }
@@ -246,9 +247,9 @@ func TestOpen_sessions(t *testing.T) {
 
 func TestLockRefused(t *testing.T) {
 	t.Parallel()
-	e := event.AsSetup(lockRefused(&driver.MySQLError{Number: 1105, Message: "Percona-XtraDB-Cluster prohibits use of GET_LOCK with pxc_strict_mode = ENFORCING"}))
+	e := diagnosis.As(lockRefused(&driver.MySQLError{Number: 1105, Message: "Percona-XtraDB-Cluster prohibits use of GET_LOCK with pxc_strict_mode = ENFORCING"}))
 	require.NotNil(t, e)
-	require.Contains(t, e.Fix, "pxc_strict_mode = MASTER")
+	require.Contains(t, e.Fix.String(), "pxc_strict_mode = MASTER")
 	other := &driver.MySQLError{Number: errAccessDenied}
 	require.Equal(t, other, lockRefused(other))
 }
@@ -275,7 +276,7 @@ func TestOpen_notices(t *testing.T) {
 		dsn, db := v.newDatabase(t, "")
 		own := ownTable()
 		own.TimeZone = "Asia/Shanghai"
-		require.Contains(t, strings.Join(openStore(t, dsn, own).Diagnoses().Notices(), "\n"), "time_zone has no effect")
+		require.Contains(t, strings.Join(diagnosis.Strings(openStore(t, dsn, own).Diagnoses().Notices()), "\n"), "time_zone has no effect")
 		_, err := db.ExecContext(t.Context(), `CREATE TABLE plain (id BIGINT AUTO_INCREMENT PRIMARY KEY, payload JSON, status VARCHAR(9),
 retry_count INT, next_retry_at DATETIME(6), aggregate_id VARCHAR(9), KEY by_time (next_retry_at), KEY newest (status, aggregate_id DESC), KEY prefix (status, aggregate_id(3)),
 KEY due (status, next_retry_at, aggregate_id DESC))`)
@@ -283,7 +284,7 @@ KEY due (status, next_retry_at, aggregate_id DESC))`)
 		table := event.Table{Name: "plain", States: ownTable().States,
 			Columns: event.Columns{ID: "id", AggregateID: "aggregate_id", Payload: "payload",
 				Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at", UpdatedAt: "updated_at?", SentAt: "sent_at?"}}
-		notices := strings.Join(openStore(t, dsn, table).Diagnoses().Notices(), "\n")
+		notices := strings.Join(diagnosis.Strings(openStore(t, dsn, table).Diagnoses().Notices()), "\n")
 		require.Contains(t, notices, "no columns for updated_at, sent_at")
 		require.Contains(t, notices, "no index returns new rows in order")
 		require.Contains(t, notices, "using the row id as the event id")
@@ -317,7 +318,7 @@ func TestOpen_SuggestedGrantLetsTheRelayMarkRows(t *testing.T) {
 			table := ownTable()
 			table.AfterSend = c.afterSend
 
-			grant := refused(t, u.String(), table, event.SetupPermission, "UPDATE").Fix
+			grant := refused(t, u.String(), table, diagnosis.Permission, "UPDATE").Fix.String()
 			require.Equal(t, c.needsPadding, strings.Contains(grant, "padding"), grant)
 			if c.withheld {
 				grant = strings.Replace(grant, ", `padding`", "", 1)
@@ -330,7 +331,7 @@ func TestOpen_SuggestedGrantLetsTheRelayMarkRows(t *testing.T) {
 			lost, err := s.Settle(t.Context(), []event.Outcome{{Row: e.Row, EventID: e.ID, From: event.StateNew, State: event.StateSent}})
 			require.NoError(t, err, "%+v", c)
 			require.Empty(t, lost)
-			require.Equal(t, c.withheld, strings.Contains(strings.Join(s.Diagnoses().Notices(), "\n"), "GRANT UPDATE (`padding`)"))
+			require.Equal(t, c.withheld, strings.Contains(strings.Join(diagnosis.Strings(s.Diagnoses().Notices()), "\n"), "GRANT UPDATE (`padding`)"))
 			if c.needsPadding {
 				var padded bool
 				require.NoError(t, db.QueryRowContext(t.Context(), "SELECT padding <> '' FROM outbox_events WHERE status = 'SENT'").Scan(&padded))

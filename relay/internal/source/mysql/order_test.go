@@ -42,7 +42,7 @@ func TestFetch_KeepsKeyOrderBesideManyScheduledRows(t *testing.T) {
 		for _, indexed := range []bool{false, true} {
 			dsn, db := v.newDatabase(t, "")
 			if indexed {
-				_, err := db.ExecContext(t.Context(), openStore(t, dsn, ownTable()).Store.SQL().ScheduleIndex)
+				_, err := db.ExecContext(t.Context(), openStore(t, dsn, ownTable()).Store.SQL().ScheduleIndex.String())
 				require.NoError(t, err)
 			}
 			s, f := openStore(t, dsn, ownTable()), event.Fetch{Limit: 10}

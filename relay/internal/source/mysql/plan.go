@@ -65,8 +65,8 @@ func (l *layout) choosePlan() (found diagnosis.List) {
 			p.fresh = isNew + " AND " + l.is.Due
 		}
 		p.sorted, p.freshIndex = true, l.force(cmp.Or(byTime, l.find(l.cols.Status)))
-		return diagnosis.List{{ID: diagnosis.TableIndex, Severity: diagnosis.Slow, Cause: "no index returns new rows in order, so each read sorts the backlog",
-			Lead: ": ", Steps: []string{fmt.Sprintf("CREATE INDEX outbox_new ON %s (%s, %s)", l.table, col(l.cols.Status), col(l.cols.ID))}}}
+		return diagnosis.List{{ID: diagnosis.TableIndex, Severity: diagnosis.Slow, Reason: "no index returns new rows in order, so each read sorts the backlog",
+			Lead: ": ", Fix: diagnosis.SQL(fmt.Sprintf("CREATE INDEX outbox_new ON %s (%s, %s)", l.table, col(l.cols.Status), col(l.cols.ID)))}}
 	}
 	p.freshIndex = l.force(inOrder)
 	found.Note(fmt.Sprintf("new rows are read in order by index %q", inOrder))

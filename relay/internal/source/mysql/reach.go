@@ -10,11 +10,11 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // OpenDB connects to database.url for work on tables rather than events. Why there is no connection it
-// says in Open's words, as a *event.SetupError; a context that ended is returned as it is.
+// says in Open's words, as a Diagnosis; a context that ended is returned as it is.
 func OpenDB(ctx context.Context, url string) (*sql.DB, error) {
 	config, err := parseURL(url)
 	if err != nil {
@@ -57,8 +57,8 @@ var sslRequest = []byte{0, 0, 0, 8, 4, 210, 22, 47}
 
 // silence asks a server that took the connection and did not greet whether it is a PostgreSQL.
 func silence(ctx context.Context, err error, c *driver.Config) error {
-	e := &event.SetupError{Kind: event.SetupUnreachable, Thing: "server " + c.Addr, Err: err,
-		Reason: "accepted the connection but sent no MySQL handshake", Fix: "check that the host and port in database.url belong to a MySQL server"}
+	e := diagnosis.Unreachable.New("server "+c.Addr,
+		"accepted the connection but sent no MySQL handshake").Wrap(err).Say("check that the host and port in database.url belong to a MySQL server")
 	conn, dialErr := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, c.Net, c.Addr)
 	if dialErr != nil {
 		return e
@@ -72,8 +72,8 @@ func silence(ctx context.Context, err error, c *driver.Config) error {
 	n, _ := conn.Read(answer)
 	switch {
 	case n == 1 && (answer[0] == 'S' || answer[0] == 'N'):
-		e.Kind, e.Reason = event.SetupUsage, "the server is PostgreSQL, not MySQL"
-		e.Fix = "correct the host and port in database.url\nor use a postgres://… URL"
+		e.Kind, e.Reason = diagnosis.Usage, "the server is PostgreSQL, not MySQL"
+		e.Fix = diagnosis.Say("correct the host and port in database.url\nor use a postgres://… URL")
 	case n > 1:
 		return setup(err, c) // it greets now
 	}

@@ -8,7 +8,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 )
@@ -39,9 +39,9 @@ func (s *tableDriver) useMinimalRowImage(ctx context.Context) error {
 		return fmt.Errorf("set %s: %w", dburl.RowImage, err)
 	}
 	privilege := rowImagePrivilege(config)
-	s.rowImageDenied = &event.SetupError{Kind: event.SetupPermission, Thing: "database.url", Err: err,
-		Reason: fmt.Sprintf("%s=minimal needs the %s privilege, which user %s lacks", dburl.RowImage, privilege, s.server.user),
-		Fix:    fmt.Sprintf("GRANT %s ON *.* TO %s\nor remove %s from database.url", privilege, s.server.user, dburl.RowImage)}
+	s.rowImageDenied = diagnosis.Permission.New("database.url",
+		fmt.Sprintf("%s=minimal needs the %s privilege, which user %s lacks", dburl.RowImage, privilege, s.server.user)).Wrap(err).
+		SQL("GRANT " + privilege + " ON *.* TO " + s.server.user).Say("\nor remove " + dburl.RowImage + " from database.url")
 	if s.options.ReadOnly { // An operator who only looks can use the relay's URL. LockRetention stops one who prunes.
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/mysql/mysqldialect"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
@@ -58,7 +59,7 @@ func probe(ctx context.Context, c *driver.Config) (server, error) {
 	}
 	if binlog && format == "STATEMENT" {
 		return s, usage("server", "binlog_format is STATEMENT, which does not allow writes at READ COMMITTED",
-			"on the replicas first, or they stop, and then here: SET GLOBAL binlog_format = 'ROW'")
+			diagnosis.Say("on the replicas first, or they stop, and then here: ").SQL("SET GLOBAL binlog_format = 'ROW'"))
 	}
 	var isolation string
 	if err := db.QueryRowContext(ctx, "SELECT @@GLOBAL."+s.isolationVariable()).Scan(&isolation); err != nil {
@@ -91,7 +92,7 @@ func (s *server) checkVersion() error {
 	major, minor, patch := parseVersion(s.version)
 	number := major*10000 + minor*100 + patch
 	if s.mariadb && number < 100600 || !s.mariadb && number < 80016 {
-		return usage("server", "version "+s.version+" is too old", "use MySQL 8.0.16 or MariaDB 10.6, or later")
+		return usage("server", "version "+s.version+" is too old", diagnosis.Say("use MySQL 8.0.16 or MariaDB 10.6, or later"))
 	}
 	return nil
 }
@@ -120,8 +121,8 @@ func (s *server) noteCluster(ctx context.Context, db *sql.DB) {
 const demoted = "(FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only)"
 
 // errDemoted is why an answer is not used. It is worth waiting, since a switch-over may be under way.
-var errDemoted = &event.SetupError{Kind: event.SetupUnreachable, Thing: "server", Reason: "is read-only (read_only or innodb_read_only), so it is not the primary",
-	Fix: "point database.url at the primary for both reads and writes"}
+var errDemoted = diagnosis.Unreachable.New("server", "is read-only (read_only or innodb_read_only), so it is not the primary").
+	Say("point database.url at the primary for both reads and writes")
 
 // onPrimary returns errDemoted where the server takes no writes.
 func onPrimary(ctx context.Context, q scan.DB) error {
@@ -201,7 +202,7 @@ func (s *server) zone(ctx context.Context, c *driver.Config, t event.Table) erro
 	loc, err := time.LoadLocation(name)
 	if err != nil {
 		return usage("outbox.time_zone", fmt.Sprintf("unknown time zone %q", name),
-			"use a name such as Asia/Shanghai\nor leave it empty to use the server's time zone")
+			diagnosis.Say("use a name such as Asia/Shanghai\nor leave it empty to use the server's time zone"))
 	}
 	connector, err := newConnector(c)
 	if err != nil {
@@ -221,7 +222,7 @@ func (s *server) zone(ctx context.Context, c *driver.Config, t event.Table) erro
 	offset, fixed := fixedOffset(loc)
 	if !fixed {
 		return usage("outbox.time_zone", fmt.Sprintf("time zone %q is not loaded on the server and has no fixed UTC offset", name),
-			"load the time zone tables: mysql_tzinfo_to_sql /usr/share/zoneinfo | mysql mysql")
+			diagnosis.Say("load the time zone tables: mysql_tzinfo_to_sql /usr/share/zoneinfo | mysql mysql"))
 	}
 	c.Params["time_zone"] = "'" + offset + "'"
 	return nil

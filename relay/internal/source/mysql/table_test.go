@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -188,7 +189,7 @@ VALUES (?, 'o', ?, 't', 'orders', '{}', NULL)`, id, id)
 		require.NoError(t, db.QueryRowContext(t.Context(), "SELECT CONVERT_TZ('2026-01-01', 'Europe/Berlin', 'UTC')").Scan(&known))
 		if !known.Valid {
 			table.TimeZone = "Europe/Berlin"
-			refused(t, dsn, table, event.SetupUsage, "is not loaded on the server", "mysql_tzinfo_to_sql")
+			refused(t, dsn, table, diagnosis.Usage, "is not loaded on the server", "mysql_tzinfo_to_sql")
 		}
 	})
 }

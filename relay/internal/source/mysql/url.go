@@ -14,7 +14,6 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/internal/base/diagnosis"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/reload"
@@ -45,7 +44,7 @@ func parseHost(raw, host string) (c *driver.Config, hosts []string, err error) {
 		return nil, nil, usage("database.url", cause, remedy)
 	}
 	u, err := dburl.Parse(normalized)
-	bad := func(reason string) error { return usage("database.url", reason, urlForm) }
+	bad := func(reason string) error { return usage("database.url", reason, diagnosis.Say(urlForm)) }
 	switch {
 	case err != nil:
 		return nil, nil, bad("is not a valid URL: special characters in the user or password must be percent-encoded")
@@ -54,7 +53,7 @@ func parseHost(raw, host string) (c *driver.Config, hosts []string, err error) {
 	case u.Fragment != "" || strings.Contains(normalized, "#"):
 		return nil, nil, bad("contains #, which must be percent-encoded")
 	case u.User == nil || u.User.Username() == "":
-		return nil, nil, usage("database.url", "has no user", "set database.user, or add the user to the URL")
+		return nil, nil, usage("database.url", "has no user", diagnosis.Say("set database.user, or add the user to the URL"))
 	}
 	database := strings.TrimPrefix(u.Path, "/")
 	if database == "" || strings.Contains(database, "/") {
@@ -100,7 +99,7 @@ var urlOptions = []string{"tls", "tls_ca", "tls_cert", "tls_key", "tls_server_na
 func setOptions(c *driver.Config, values url.Values) error {
 	for name := range values {
 		if !slices.Contains(urlOptions, name) && (name != allowCleartext || values.Get(name) != "true") {
-			return usage("database.url", fmt.Sprintf("option %q is not recognized", name), "remove it, or use "+strings.Join(urlOptions, ", "))
+			return usage("database.url", fmt.Sprintf("option %q is not recognized", name), diagnosis.Say("remove it, or use "+strings.Join(urlOptions, ", ")))
 		}
 	}
 	if path := values.Get("socket"); path != "" {
@@ -110,7 +109,7 @@ func setOptions(c *driver.Config, values url.Values) error {
 		d, err := duration.Parse(text)
 		if err != nil || d <= 0 || d > 10*time.Minute {
 			return usage("database.url", fmt.Sprintf("connect_timeout=%q is not a duration up to 10m", text),
-				"use a value such as connect_timeout=5s")
+				diagnosis.Say("use a value such as connect_timeout=5s"))
 		}
 		c.Timeout = d
 	}
@@ -131,7 +130,7 @@ func setTLS(c *driver.Config, values url.Values) (err error) {
 	case "true", "verify-ca", "skip-verify", "preferred", "false":
 	default:
 		return usage("database.url", fmt.Sprintf("tls=%q is not recognized", mode),
-			"use tls=preferred, true, verify-ca, skip-verify or false")
+			diagnosis.Say("use tls=preferred, true, verify-ca, skip-verify or false"))
 	}
 	if mode == "verify-ca" && values.Get("tls_ca") == "" {
 		mode = "true" // anyone can get a certificate from a public CA, so the name must be checked
@@ -144,7 +143,7 @@ func setTLS(c *driver.Config, values url.Values) (err error) {
 	}
 	if mode == "false" || mode == "preferred" && values.Get("tls_ca")+values.Get("tls_server_name") != "" {
 		return usage("database.url", "tls="+mode+" does not verify certificates, which conflicts with the other TLS options",
-			"remove either tls or the other TLS options")
+			diagnosis.Say("remove either tls or the other TLS options"))
 	}
 	host, _, _ := net.SplitHostPort(c.Addr)
 	t := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, InsecureSkipVerify: mode != "true"} //nolint:gosec // only where the operator says so
@@ -153,15 +152,15 @@ func setTLS(c *driver.Config, values url.Values) (err error) {
 	}
 	if path := values.Get("tls_ca"); path != "" {
 		if t.RootCAs, err = reload.Authorities(path); errors.Is(err, reload.ErrNoCertificate) {
-			return usage("database.url", fmt.Sprintf("tls_ca: %v", err), "use the CA certificate in PEM format")
+			return usage("database.url", fmt.Sprintf("tls_ca: %v", err), diagnosis.Say("use the CA certificate in PEM format"))
 		} else if err != nil {
-			return usage("database.url", fmt.Sprintf("tls_ca: %v", err), "use a readable PEM file")
+			return usage("database.url", fmt.Sprintf("tls_ca: %v", err), diagnosis.Say("use a readable PEM file"))
 		}
 	}
 	if cert, key := values.Get("tls_cert"), values.Get("tls_key"); cert != "" || key != "" {
 		if t.Certificates, err = reload.KeyPair(cert, key); err != nil {
 			return usage("database.url", fmt.Sprintf("tls_cert and tls_key: %v", err),
-				"use a matching certificate and key in PEM format")
+				diagnosis.Say("use a matching certificate and key in PEM format"))
 		}
 	}
 	if mode == "verify-ca" { // MySQL's generated certificates name no host.
@@ -172,6 +171,6 @@ func setTLS(c *driver.Config, values url.Values) (err error) {
 }
 
 // usage is a set-up error about what the configuration or the table says.
-func usage(thing, reason, fix string) *event.SetupError {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: thing, Reason: reason, Fix: fix}
+func usage(thing, reason string, fix diagnosis.Text) *diagnosis.Diagnosis {
+	return diagnosis.Usage.New(thing, reason).Then(fix)
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // secret has every character that trips URL parsers.
@@ -45,10 +45,10 @@ func TestCase_F01_errors_never_show_the_password(t *testing.T) {
 		"",
 	} {
 		_, err := parseURL(raw)
-		e := event.AsSetup(err)
+		e := diagnosis.As(err)
 		require.NotNil(t, e, "%q was taken", raw)
-		require.Equal(t, event.SetupUsage, e.Kind)
-		require.NotEmpty(t, e.Fix)
+		require.Equal(t, diagnosis.Usage, e.Kind)
+		require.NotEmpty(t, e.Fix.String())
 		for text := err; text != nil; {
 			require.NotContains(t, text.Error(), "hunter2")
 			require.NotContains(t, text.Error(), "p#G")
@@ -91,7 +91,7 @@ func FuzzParseURL(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw string) {
 		c, err := parseURL(raw)
 		if err != nil {
-			require.NotNil(t, event.AsSetup(err))
+			require.NotNil(t, diagnosis.As(err))
 			return
 		}
 		require.NotEmpty(t, c.DBName)

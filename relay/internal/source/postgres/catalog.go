@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
@@ -69,7 +69,7 @@ type catalog struct {
 	charset     *pgtable.Charset
 	recovery    bool
 	readOnly    bool
-	readOnlyFix string
+	readOnlyFix diagnosis.Text
 }
 
 // check is a CHECK constraint over one column.
@@ -114,8 +114,8 @@ func lit(s string) string { return pgdialect.SQL.Literal(s) }
 func readCatalog(ctx context.Context, conn *pgx.Conn, name string, privileges ...string) (*catalog, error) {
 	quoted, err := outbox.Postgres.QuoteTable(name)
 	if err != nil {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "outbox.table", Reason: err.Error(),
-			Fix: "use table or schema.table, and double-quote any part that contains a dot"}
+		return nil, diagnosis.Usage.New("outbox.table", err.Error()).
+			Say("use table or schema.table, and double-quote any part that contains a dot")
 	}
 	c := &catalog{}
 	if c.charset, err = pgtable.CharsetOf(ctx, conn.PgConn()); err != nil {

@@ -11,12 +11,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/base/diagnosis"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 )
 
-// check makes the checks of a plain table that only PostgreSQL needs. Every problem is a *event.SetupError.
+// check makes the checks of a plain table that only PostgreSQL needs. Every problem is a Diagnosis.
 func (l *layout) check(ctx context.Context, conn *pgx.Conn) error {
 	return preflight.Run(ctx, []preflight.Check{
 		{ID: "table.row-security", Run: func() error { return l.checkRowSecurity(ctx, conn, l.Options.ReadOnly) }},
@@ -30,22 +29,22 @@ func (l *layout) checkServer() error {
 	c := l.catalog
 	switch {
 	case c.recovery:
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url", Reason: "the server is a read-only replica (in recovery)",
-			Fix: "connect to the primary, for example with target_session_attrs=read-write and all hosts in database.url"}
-	case c.readOnly && c.readOnlyFix == fixDemoted:
-		return &event.SetupError{Kind: event.SetupUnreachable, Thing: "database.url", Reason: "the server is read-only (default_transaction_read_only = on)", Fix: fixDemoted}
+		return diagnosis.Usage.New("database.url", "the server is a read-only replica (in recovery)").
+			Say("connect to the primary, for example with target_session_attrs=read-write and all hosts in database.url")
+	case c.readOnly && c.readOnlyFix.String() == fixDemoted:
+		return diagnosis.Unreachable.New("database.url", "the server is read-only (default_transaction_read_only = on)").Say(fixDemoted)
 	case c.readOnly:
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url",
-			Reason: fmt.Sprintf("transactions of user %q are read-only by default (default_transaction_read_only = on)", c.user),
-			Fix:    c.readOnlyFix}
+		return diagnosis.Usage.New("database.url",
+			fmt.Sprintf("transactions of user %q are read-only by default (default_transaction_read_only = on)", c.user)).
+			Then(c.readOnlyFix)
 	case c.kind != "r" && c.kind != "p":
-		return l.usage("is not a table", "set outbox.table to the underlying table, not a view")
+		return l.usage("is not a table", diagnosis.Say("set outbox.table to the underlying table, not a view"))
 	}
 	return nil
 }
 
 // readOnlyFix never overrides a setting of the database or the server, which may be fencing off a former primary.
-func readOnlyFix(ctx context.Context, conn *pgx.Conn, user string) string {
+func readOnlyFix(ctx context.Context, conn *pgx.Conn, user string) diagnosis.Text {
 	var source, database string
 	// An error leaves the cautious advice.
 	_ = conn.QueryRow(ctx, "SELECT source, current_database()::text FROM pg_settings WHERE name = 'default_transaction_read_only'").
@@ -56,13 +55,13 @@ func readOnlyFix(ctx context.Context, conn *pgx.Conn, user string) string {
 	case "database user":
 		role += " IN DATABASE " + quote(database)
 	case "client":
-		return "remove that setting from database.url and PGOPTIONS"
+		return diagnosis.Say("remove that setting from database.url and PGOPTIONS")
 	case "database": // replicated, so no failover changes it
-		return "find out why the database was made read-only"
+		return diagnosis.Say("find out why the database was made read-only")
 	default:
-		return fixDemoted
+		return diagnosis.Say(fixDemoted)
 	}
-	return "connect as a user who may write\nor, if only Postrider logs in as this user: ALTER ROLE " + role + " RESET default_transaction_read_only"
+	return diagnosis.Say("connect as a user who may write\nor, if only Postrider logs in as this user: ").SQL("ALTER ROLE " + role + " RESET default_transaction_read_only")
 }
 
 // refusal says why a column cannot hold a value, "" when it can.
@@ -106,15 +105,15 @@ func (l *layout) checkIDs() error {
 
 // createIndex returns a statement to recommend. A partitioned table allows neither CONCURRENTLY nor a unique
 // index without its partition key.
-func (l *layout) createIndex(kind string, columns ...string) string {
-	command := "CREATE " + kind + " CONCURRENTLY"
+func (l *layout) createIndex(kind string, columns ...string) diagnosis.Text {
+	command := diagnosis.SQL("CREATE " + kind + " CONCURRENTLY")
 	if l.catalog.kind == "p" {
-		command = backend.BlocksWriters + "CREATE INDEX"
+		command = diagnosis.Say(backend.BlocksWriters).SQL("CREATE INDEX")
 	}
 	for i := range columns {
 		columns[i] = quote(columns[i])
 	}
-	return fmt.Sprintf("%s ON %s (%s)", command, l.table, strings.Join(columns, ", "))
+	return command.SQL(" ON " + l.table + " (" + strings.Join(columns, ", ") + ")")
 }
 
 // chooseScan decides between the cursor with gaps and the scan by index.
@@ -146,8 +145,8 @@ func (l *layout) chooseScan(id column) error {
 		l.notice("%s: finding new rows with a cursor over %q that tracks uncommitted ids", l.thing(), id.name)
 	case !l.statusIndex && l.cols.Status != "":
 		l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TableIndex, Severity: diagnosis.Slow,
-			Cause: fmt.Sprintf("%s has no index that begins with %q, so retries are polled less often", l.thing(), l.cols.Status),
-			Steps: []string{l.createIndex("INDEX", l.cols.Status, l.cols.NextRetryAt, id.name)}})
+			Reason: fmt.Sprintf("%s has no index that begins with %q, so retries are polled less often", l.thing(), l.cols.Status),
+			Fix:    l.createIndex("INDEX", l.cols.Status, l.cols.NextRetryAt, id.name)})
 	case l.cols.Status == "":
 		l.notice("%s: finding new rows with a cursor over %q and a scan below the cursor every second", l.thing(), id.name)
 	default:
@@ -165,12 +164,12 @@ func (l *layout) checkOwn() error {
 	retry := func(x backend.Index) bool { return x.Columns[0] == l.cols.NextRetryAt }
 	if !slices.ContainsFunc(l.catalog.indexes, retry) {
 		return l.usage(fmt.Sprintf("has no index that begins with %q, which is needed to find failed rows", l.cols.NextRetryAt),
-			"restore the index that postrider schema apply created: "+
-				l.createIndex("INDEX", l.cols.NextRetryAt, l.cols.ID)+" WHERE "+quote(l.cols.NextRetryAt)+" IS NOT NULL")
+			diagnosis.Say("restore the index that ").Run("postrider schema apply").Say(" created: ").
+				Then(l.createIndex("INDEX", l.cols.NextRetryAt, l.cols.ID)).SQL(" WHERE "+quote(l.cols.NextRetryAt)+" IS NOT NULL"))
 	}
 	if c, _ := l.catalog.column(l.cols.NextRetryAt); c.notNull {
 		return l.usage(fmt.Sprintf("column %q is NOT NULL, but the standard outbox table leaves it NULL until an event fails", c.name),
-			"set outbox.preset: article-postgres")
+			diagnosis.Say("set outbox.preset: article-postgres"))
 	}
 	return nil
 }
@@ -183,8 +182,8 @@ func (l *layout) checkZone(ctx context.Context, conn *pgx.Conn) error {
 	var at time.Time
 	err := conn.QueryRow(ctx, "SELECT (statement_timestamp() AT TIME ZONE $1::text)::timestamp", l.zone).Scan(&at)
 	if backend.SQLState(err) != "" {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "outbox.time_zone", Reason: fmt.Sprintf("the server does not recognize time zone %q", l.zone),
-			Fix: "use a name from pg_timezone_names, such as Europe/Berlin"}
+		return diagnosis.Usage.New("outbox.time_zone", fmt.Sprintf("the server does not recognize time zone %q", l.zone)).
+			Say("use a name from pg_timezone_names, such as Europe/Berlin")
 	}
 	if err != nil {
 		return fmt.Errorf("look up time zone: %w", err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/locksession"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
@@ -127,10 +128,10 @@ const poolerWarning = "the connection goes through a pooler, so no advisory lock
 	"or add pool_mode=session to database.url if each client keeps its session"
 
 func poolerRefusal() error {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url",
-		Reason: "the connection goes through a pooler, which may not hold the advisory lock that gives this relay exclusive use of the table",
-		Fix: "connect directly to PostgreSQL\nor set relay.claim: lanes\n" +
-			"or, if each client keeps its session (PgBouncer in session mode, Neon's direct endpoint), set pool_mode=session in database.url"}
+	return diagnosis.Usage.New("database.url",
+		"the connection goes through a pooler, which may not hold the advisory lock that gives this relay exclusive use of the table").
+		Say("connect directly to PostgreSQL\nor set relay.claim: lanes\n" +
+			"or, if each client keeps its session (PgBouncer in session mode, Neon's direct endpoint), set pool_mode=session in database.url")
 }
 
 // Fetch implements table.Scanner.

@@ -129,9 +129,9 @@ func (k *keeper) noteRights(ctx context.Context) error {
 		return err
 	}
 	l := k.store.layout
-	l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TablePrivileges, Severity: diagnosis.Fault,
-		Cause: fmt.Sprintf("user %q lacks read or write access to %s, so every start rescans sent rows", l.catalog.user, cursorTable),
-		Steps: []string{fmt.Sprintf("GRANT SELECT, INSERT, UPDATE ON %s TO %s", k.cursorTableName(), quote(l.catalog.user)), "if it does not exist, run postrider schema apply"}})
+	l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TablePrivileges,
+		Reason: fmt.Sprintf("user %q lacks read or write access to %s, so every start rescans sent rows", l.catalog.user, cursorTable),
+		Fix:    diagnosis.SQL("GRANT SELECT, INSERT, UPDATE ON " + k.cursorTableName() + " TO " + quote(l.catalog.user)).Say("\nif it does not exist, run ").Run("postrider schema apply")})
 	return nil
 }
 

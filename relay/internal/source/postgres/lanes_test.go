@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgscan"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
@@ -42,7 +43,7 @@ func TestLanes_Refused(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	e := refused(t, s.options(func(o *event.StoreOptions) { o.Claim = event.ClaimLanes }))
-	require.Equal(t, event.SetupUsage, e.Kind)
+	require.Equal(t, diagnosis.Usage, e.Kind)
 	require.Equal(t, "relay.lanes", e.Thing)
 	st := s.open()
 	require.ErrorContains(t, st.Own(t.Context(), ownedLanes(0, 1)), "claim: single")

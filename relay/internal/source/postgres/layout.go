@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table"
@@ -44,8 +45,8 @@ const maxLastError = 4000
 
 func (l *layout) thing() string { return "table " + l.table }
 
-func (l *layout) usage(reason, fix string) error {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: l.thing(), Reason: reason, Fix: fix}
+func (l *layout) usage(reason string, fix diagnosis.Text) error {
+	return diagnosis.Usage.New(l.thing(), reason).Then(fix)
 }
 
 func (l *layout) notice(format string, args ...any) {

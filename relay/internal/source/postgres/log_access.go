@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
@@ -64,7 +65,7 @@ func (l *layout) checkDecodable(c event.Columns) error {
 	text := []string{"json", "jsonb", "text", "varchar"}
 	for name, types := range map[string][]string{c.Headers: text, c.Payload: append(text, "bytea")} {
 		if column, mapped := l.catalog.column(name); mapped && !slices.Contains(types, column.kind) {
-			return l.usage(fmt.Sprintf("column %q has unsupported type %s", name, column.sqlType), "map a column of type "+strings.Join(types, ", "))
+			return l.usage(fmt.Sprintf("column %q has unsupported type %s", name, column.sqlType), diagnosis.Say("map a column of type "+strings.Join(types, ", ")))
 		}
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db/locksession"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
 )
@@ -99,8 +99,8 @@ func (s *tableDriver) checkOwnSession(ctx context.Context, conn *pgx.Conn) error
 		return fmt.Errorf("check the pooler's mode: %w", err)
 	}
 	if before == other || before != after {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "database.url", Reason: "has pool_mode=session, but the pooler shares sessions between clients",
-			Fix: "remove that parameter\nor switch the pooler to session mode"}
+		return diagnosis.Usage.New("database.url", "has pool_mode=session, but the pooler shares sessions between clients").
+			Say("remove that parameter\nor switch the pooler to session mode")
 	}
 	return nil
 }

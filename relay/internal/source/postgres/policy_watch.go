@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 const (
@@ -65,8 +65,8 @@ func (s *tableDriver) evaluatePolicies(ctx context.Context, state *policyState) 
 	l := *s.layout
 	l.warnings = nil // the check appends to them
 	err := s.db.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error { return l.checkPolicies(ctx, conn, true) })
-	if setup := event.AsSetup(err); setup != nil { // not passed on as such: the relay has to keep running
-		state.denied, state.expires = fmt.Errorf("%s: %s; %s", setup.Thing, setup.Reason, setup.Fix), time.Now().Add(deniedPolicyAge)
+	if setup := diagnosis.As(err); setup != nil { // Without a thing, it does not stop the relay.
+		state.denied, state.expires = &diagnosis.Diagnosis{Reason: setup.Cause(), Fix: setup.Fix}, time.Now().Add(deniedPolicyAge)
 		return nil
 	}
 	state.denied, state.expires = nil, time.Now().Add(allowedPolicyAge)

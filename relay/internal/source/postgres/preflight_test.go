@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
@@ -31,18 +32,18 @@ func (s *space) open(change ...func(*event.StoreOptions)) *testStore {
 }
 
 // refused opens a store that must be refused, and returns why.
-func refused(t testing.TB, o event.StoreOptions) *event.SetupError {
+func refused(t testing.TB, o event.StoreOptions) *diagnosis.Diagnosis {
 	t.Helper()
 	st, err := openWithDriver(t.Context(), o)
 	if err == nil {
 		_ = st.Close()
 	}
 	require.Error(t, err)
-	setup := event.AsSetup(err)
+	setup := diagnosis.As(err)
 	require.NotNil(t, setup, "not an error for a person: %v", err)
 	require.NotEmpty(t, setup.Thing)
 	require.NotEmpty(t, setup.Reason)
-	require.NotEmpty(t, setup.Fix)
+	require.NotEmpty(t, setup.Fix.String())
 	require.NotContains(t, setup.Error(), "\n", "one line")
 	return setup
 }
@@ -87,10 +88,10 @@ func TestOpen_Rights(t *testing.T) {
 						o.Table.AfterSend = "delete"
 					}
 				}))
-				require.Equal(t, event.SetupPermission, e.Kind)
-				require.Contains(t, e.Fix, c.fix)
-				require.Contains(t, e.Fix, `"`+s.schema+`"."outbox_events"`)
-				require.Contains(t, e.Fix, role)
+				require.Equal(t, diagnosis.Permission, e.Kind)
+				require.Contains(t, e.Fix.String(), c.fix)
+				require.Contains(t, e.Fix.String(), `"`+s.schema+`"."outbox_events"`)
+				require.Contains(t, e.Fix.String(), role)
 			})
 		}
 		t.Run("enough", func(t *testing.T) {
@@ -98,7 +99,7 @@ func TestOpen_Rights(t *testing.T) {
 			s := newSpace(t, server, ownDDL())
 			_, as := s.role("pw", "GRANT SELECT, UPDATE ON outbox_events TO ROLE")
 			st := s.open(func(o *event.StoreOptions) { o.URL = as })
-			require.NotEmpty(t, st.Diagnoses().Notices())
+			require.NotEmpty(t, diagnosis.Strings(st.Diagnoses().Notices()))
 			_, err := st.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1})
 			require.NoError(t, err, "without the cursor's table the store reads from the beginning")
 		})
@@ -108,8 +109,8 @@ func TestOpen_Rights(t *testing.T) {
 			other := newSpace(t, server, "SELECT 1")
 			_, as := other.role("pw")
 			e := refused(t, s.options(func(o *event.StoreOptions) { o.URL, o.Table.Name = as, s.schema+".outbox_events" }))
-			require.Equal(t, event.SetupPermission, e.Kind)
-			require.Contains(t, e.Fix, "GRANT USAGE ON SCHEMA")
+			require.Equal(t, diagnosis.Permission, e.Kind)
+			require.Contains(t, e.Fix.String(), "GRANT USAGE ON SCHEMA")
 		})
 	})
 }
@@ -120,34 +121,34 @@ func TestOpen_Table(t *testing.T) {
 	for name, c := range map[string]struct {
 		ddl    string
 		change func(*event.StoreOptions)
-		kind   event.SetupKind
+		kind   diagnosis.Kind
 		want   []string
 	}{
-		"missing table": {"CREATE TABLE my_outbox (id int)", nil, event.SetupNotFound, []string{"does not exist", "my_outbox", "postrider schema apply"}},
-		"missing column": {"ALTER TABLE outbox_events DROP COLUMN retry_count", nil, event.SetupUsage,
+		"missing table": {"CREATE TABLE my_outbox (id int)", nil, diagnosis.NotFound, []string{"does not exist", "my_outbox", "postrider schema apply"}},
+		"missing column": {"ALTER TABLE outbox_events DROP COLUMN retry_count", nil, diagnosis.Usage,
 			[]string{"retry_count", "outbox.columns.retry_count", "event_id"}},
-		"missing columns": {"ALTER TABLE outbox_events DROP COLUMN topic, DROP COLUMN last_error", nil, event.SetupUsage,
+		"missing columns": {"ALTER TABLE outbox_events DROP COLUMN topic, DROP COLUMN last_error", nil, diagnosis.Usage,
 			[]string{`has no column "topic" for topic, "last_error" for last_error (it has `, `set outbox.columns.topic, outbox.columns.last_error; use "-"`}},
 		"no next_retry_at": {"ALTER TABLE outbox_events DROP COLUMN next_retry_at", func(o *event.StoreOptions) { o.Table.Columns.NextRetryAt = "next_retry_at?" },
-			event.SetupUsage, []string{"next retry time", "ALTER TABLE", "outbox.order_by"}},
-		"time type": {"ALTER TABLE outbox_events DROP COLUMN sent_at, ADD COLUMN sent_at date", nil, event.SetupUsage, []string{"sent_at", "date", "ALTER TABLE", "outbox.order_by"}},
-		"uuid ids": {"ALTER TABLE outbox_events DROP COLUMN id; ALTER TABLE outbox_events ADD COLUMN id uuid", nil, event.SetupUsage,
+			diagnosis.Usage, []string{"next retry time", "ALTER TABLE", "outbox.order_by"}},
+		"time type": {"ALTER TABLE outbox_events DROP COLUMN sent_at, ADD COLUMN sent_at date", nil, diagnosis.Usage, []string{"sent_at", "date", "ALTER TABLE", "outbox.order_by"}},
+		"uuid ids": {"ALTER TABLE outbox_events DROP COLUMN id; ALTER TABLE outbox_events ADD COLUMN id uuid", nil, diagnosis.Usage,
 			[]string{"uuid", "order", "ALTER TABLE", "outbox.order_by"}},
-		"no index on id":          {"ALTER TABLE outbox_events DROP CONSTRAINT outbox_events_pkey", nil, event.SetupUsage, []string{"no index", "CREATE UNIQUE INDEX"}},
-		"no index of failed rows": {"DROP INDEX outbox_events_retry_idx", nil, event.SetupUsage, []string{"next_retry_at", "schema apply"}},
-		"state against a CHECK": {"ALTER TABLE outbox_events ADD CHECK (status IN ('NEW', 'SENDING', 'SENT', 'FAILED', 'DEAD'))", func(o *event.StoreOptions) { o.Table.States.Dead = "PARKED" }, event.SetupUsage,
+		"no index on id":          {"ALTER TABLE outbox_events DROP CONSTRAINT outbox_events_pkey", nil, diagnosis.Usage, []string{"no index", "CREATE UNIQUE INDEX"}},
+		"no index of failed rows": {"DROP INDEX outbox_events_retry_idx", nil, diagnosis.Usage, []string{"next_retry_at", "schema apply"}},
+		"state against a CHECK": {"ALTER TABLE outbox_events ADD CHECK (status IN ('NEW', 'SENDING', 'SENT', 'FAILED', 'DEAD'))", func(o *event.StoreOptions) { o.Table.States.Dead = "PARKED" }, diagnosis.Usage,
 			[]string{`"PARKED"`, "CHECK", "outbox.states.dead"}},
 		"state too long": {"ALTER TABLE outbox_events ALTER status TYPE varchar(16)", func(o *event.StoreOptions) { o.Table.States.Failed = "FAILED_AND_TRIED_AGAIN" },
-			event.SetupUsage, []string{"too long", "outbox.states.failed"}},
+			diagnosis.Usage, []string{"too long", "outbox.states.failed"}},
 		"state of no enum": {"CREATE TYPE st AS ENUM ('NEW', 'SENT', 'FAILED');" +
-			"ALTER TABLE outbox_events ALTER status DROP DEFAULT, ALTER status TYPE st USING status::st", nil, event.SetupUsage, []string{`"DEAD"`, "NEW, SENT, FAILED"}},
-		"no word for claims": {"SELECT 1", func(o *event.StoreOptions) { o.Claim, o.Table.States.Sending = event.ClaimRows, "" }, event.SetupUsage,
+			"ALTER TABLE outbox_events ALTER status DROP DEFAULT, ALTER status TYPE st USING status::st", nil, diagnosis.Usage, []string{`"DEAD"`, "NEW, SENT, FAILED"}},
+		"no word for claims": {"SELECT 1", func(o *event.StoreOptions) { o.Claim, o.Table.States.Sending = event.ClaimRows, "" }, diagnosis.Usage,
 			[]string{"outbox.states.sending"}},
-		"a view":        {"CREATE VIEW v AS SELECT * FROM outbox_events", func(o *event.StoreOptions) { o.Table.Name = "v" }, event.SetupUsage, []string{"not a table"}},
-		"a broken name": {"SELECT 1", func(o *event.StoreOptions) { o.Table.Name = `a."b` }, event.SetupUsage, []string{"outbox.table"}},
-		"unknown zone": {"ALTER TABLE outbox_events ALTER created_at TYPE timestamp", func(o *event.StoreOptions) { o.Table.TimeZone = "Mars/Olympus" }, event.SetupUsage,
+		"a view":        {"CREATE VIEW v AS SELECT * FROM outbox_events", func(o *event.StoreOptions) { o.Table.Name = "v" }, diagnosis.Usage, []string{"not a table"}},
+		"a broken name": {"SELECT 1", func(o *event.StoreOptions) { o.Table.Name = `a."b` }, diagnosis.Usage, []string{"outbox.table"}},
+		"unknown zone": {"ALTER TABLE outbox_events ALTER created_at TYPE timestamp", func(o *event.StoreOptions) { o.Table.TimeZone = "Mars/Olympus" }, diagnosis.Usage,
 			[]string{"Mars/Olympus", "outbox.time_zone"}},
-		"ids from nowhere": {"ALTER TABLE outbox_events ALTER id DROP IDENTITY", nil, event.SetupUsage, []string{"sequence", "CREATE INDEX"}},
+		"ids from nowhere": {"ALTER TABLE outbox_events ALTER id DROP IDENTITY", nil, diagnosis.Usage, []string{"sequence", "CREATE INDEX"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -187,26 +188,26 @@ func TestOpen_Server(t *testing.T) {
 			}
 		}
 		e := refused(t, with(func(u *url.URL) { u.Host = "127.0.0.1:1" }))
-		require.Equal(t, event.SetupUnreachable, e.Kind)
+		require.Equal(t, diagnosis.Unreachable, e.Kind)
 		require.Contains(t, e.Error(), "127.0.0.1:1")
 		e = refused(t, with(func(u *url.URL) { u.Host = "no-such-host..invalid:5432" }))
-		require.Equal(t, event.SetupUnreachable, e.Kind)
+		require.Equal(t, diagnosis.Unreachable, e.Kind)
 		require.Contains(t, e.Error(), "no-such-host..invalid")
 		e = refused(t, with(func(u *url.URL) { u.Path = "/no_such_database" }))
-		require.Equal(t, event.SetupNotFound, e.Kind)
+		require.Equal(t, diagnosis.NotFound, e.Kind)
 		require.Contains(t, e.Error(), "no_such_database")
 		e = refused(t, with(query("sslmode", "require")))
-		require.Equal(t, event.SetupUsage, e.Kind)
+		require.Equal(t, diagnosis.Usage, e.Kind)
 		require.Contains(t, e.Error(), "TLS")
 		require.Contains(t, e.Error(), "sslmode=disable")
 		for name, value := range map[string]string{"sslmod": "verify-full", "statement_timeout": "soon"} {
 			e = refused(t, with(query(name, value)))
-			require.Equal(t, event.SetupUsage, e.Kind, "waiting does not help")
+			require.Equal(t, diagnosis.Usage, e.Kind, "waiting does not help")
 			require.Contains(t, e.Error(), name)
 			require.Contains(t, e.Error(), "database.url")
 		}
 		e = refused(t, with(query("default_transaction_read_only", "on")))
-		require.Equal(t, event.SetupUsage, e.Kind)
+		require.Equal(t, diagnosis.Usage, e.Kind)
 		require.Contains(t, e.Error(), "read-only")
 	})
 	replica := (&layout{catalog: &catalog{recovery: true, kind: "r"}}).checkServer()
@@ -223,7 +224,7 @@ func TestCase_F01_Password(t *testing.T) {
 	s := newSpace(t, server, ownDDL())
 	role, as := s.role(secret, "GRANT SELECT, UPDATE ON outbox_events TO ROLE")
 	st := s.open(func(o *event.StoreOptions) { o.URL = as })
-	for _, n := range st.Diagnoses().Notices() {
+	for _, n := range diagnosis.Strings(st.Diagnoses().Notices()) {
 		require.NotContains(t, n, secret)
 	}
 
@@ -231,7 +232,7 @@ func TestCase_F01_Password(t *testing.T) {
 	require.NoError(t, err)
 	u.User = url.UserPassword(role, secret+"wrong")
 	e := refused(t, s.options(func(o *event.StoreOptions) { o.URL = u.String() }))
-	require.Equal(t, event.SetupPermission, e.Kind)
+	require.Equal(t, diagnosis.Permission, e.Kind)
 	require.Contains(t, e.Error(), role)
 	require.Contains(t, e.Error(), "password")
 	require.NotContains(t, fmt.Sprintf("%v %+v %v", e, e.Err, e.Unwrap()), secret)
@@ -245,7 +246,7 @@ func TestCase_F01_Password(t *testing.T) {
 		"postgres://" + role + ":12>34@" + u.Host + u.Path,
 	} {
 		e := refused(t, s.options(func(o *event.StoreOptions) { o.URL = bad }))
-		require.Equal(t, event.SetupUsage, e.Kind)
+		require.Equal(t, diagnosis.Usage, e.Kind)
 		require.Contains(t, e.Error(), "must be percent-encoded")
 		for _, part := range []string{secret, "12", "34", role} {
 			require.NotContains(t, fmt.Sprintf("%v %+v", e, e.Err), part)
@@ -263,15 +264,15 @@ func TestCase_C12_Pooler(t *testing.T) {
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	through := func(o *event.StoreOptions) { o.URL, o.Table.Name = pooler, s.schema+".outbox_events" }
 	e := refused(t, s.options(through))
-	require.Equal(t, event.SetupUsage, e.Kind)
+	require.Equal(t, diagnosis.Usage, e.Kind)
 	require.Contains(t, e.Error(), "pooler")
 	require.Contains(t, e.Error(), "connect directly")
 	require.Contains(t, e.Error(), "claim: lanes")
 
 	for _, claim := range []event.ClaimMode{event.ClaimRows, event.ClaimLanes} {
 		st := s.open(through, func(o *event.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
-		require.Contains(t, strings.Join(st.Diagnoses().Notices(), "\n"), "pooler", claim)
-		require.Contains(t, strings.Join(st.Diagnoses().Warnings(), "\n"), "stop all relays before changing either", claim)
+		require.Contains(t, strings.Join(diagnosis.Strings(st.Diagnoses().Notices()), "\n"), "pooler", claim)
+		require.Contains(t, strings.Join(diagnosis.Strings(st.Diagnoses().Warnings()), "\n"), "stop all relays before changing either", claim)
 	}
 }
 
@@ -320,7 +321,7 @@ func TestOpen_Notices(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
 	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, created_at) VALUES ('e', 'o', 'k', 'T', '{}', now() + interval '8 hours')`)
-	all := strings.Join(s.open(func(o *event.StoreOptions) { o.Table = articleTable() }).Diagnoses().Notices(), "\n")
+	all := strings.Join(diagnosis.Strings(s.open(func(o *event.StoreOptions) { o.Table = articleTable() }).Diagnoses().Notices()), "\n")
 	for _, want := range []string{"jsonb", "updated_at", "kafka_offset", "cursor", "time_zone", "without a time zone"} {
 		require.Contains(t, all, want)
 	}

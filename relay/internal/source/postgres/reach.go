@@ -13,7 +13,7 @@ import (
 )
 
 // OpenDB connects to database.url for work on tables rather than events. Why there is no connection it
-// says in Open's words, as a *event.SetupError; a context that ended is returned as it is.
+// says in Open's words, as a Diagnosis; a context that ended is returned as it is.
 func OpenDB(ctx context.Context, url string) (*sql.DB, error) {
 	o := table.WithDefaults(event.StoreOptions{URL: url, Relay: "schema"})
 	p, err := pgconnect.Open(ctx, o, 0) // the inbox works on older servers

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
@@ -68,8 +69,8 @@ func (l *layout) checkPolicies(ctx context.Context, conn *pgx.Conn, readOnly boo
 	if denied == "" {
 		return nil
 	}
-	return &event.SetupError{Kind: event.SetupPermission, Thing: l.thing(),
-		Reason: fmt.Sprintf("row security does not let user %q %s", l.catalog.user, denied), Fix: r.remedy()}
+	return diagnosis.Permission.New(l.thing(),
+		fmt.Sprintf("row security does not let user %q %s", l.catalog.user, denied)).Then(r.remedy())
 }
 
 // policyError reports an error raised by a policy's expression, such as a setting that only the application sets.
@@ -231,7 +232,7 @@ func (r rowSecurity) rowWith(values map[string]string) string {
 }
 
 // remedy opens this table to the relay's user and changes nothing for other users.
-func (r rowSecurity) remedy() string {
+func (r rowSecurity) remedy() diagnosis.Text {
 	name, command := "postrider_"+r.catalog.user, "ALL"
 	if r.readOnly {
 		command = "SELECT"
@@ -239,16 +240,15 @@ func (r rowSecurity) remedy() string {
 	for slices.ContainsFunc(r.policies, func(p policy) bool { return p.Name == name }) {
 		name = "all_" + name
 	}
-	fix := fmt.Sprintf("if only Postrider logs in as this user, run as the table's owner: CREATE POLICY %s ON %s FOR %s TO %s USING (true)",
-		quote(name), r.table, command, quote(r.catalog.user))
+	fix := diagnosis.Say("if only Postrider logs in as this user, run as the table's owner: ").SQL(fmt.Sprintf("CREATE POLICY %s ON %s FOR %s TO %s USING (true)", quote(name), r.table, command, quote(r.catalog.user)))
 	for _, p := range r.policies {
 		if p.Permissive || p.Command == "a" || r.readOnly && p.Command != "r" && p.Command != "*" {
 			continue
 		}
-		fix += fmt.Sprintf("; ALTER POLICY %s ON %s", quote(p.Name), r.table)
+		fix = fix.SQL("; ALTER POLICY " + quote(p.Name) + " ON " + r.table)
 		for _, clause := range [][2]string{{"USING", p.Using}, {"WITH CHECK", p.Check}} {
 			if clause[1] != "" {
-				fix += fmt.Sprintf(" %s (CASE WHEN current_user = %s THEN true ELSE %s END)", clause[0], lit(r.catalog.user), clause[1])
+				fix = fix.SQL(fmt.Sprintf(" %s (CASE WHEN current_user = %s THEN true ELSE %s END)", clause[0], lit(r.catalog.user), clause[1]))
 			}
 		}
 	}

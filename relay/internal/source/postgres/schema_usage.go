@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
@@ -27,16 +28,16 @@ func skippedSchema(ctx context.Context, conn *pgx.Conn, table string) (schema st
 func lacksUsage(ctx context.Context, conn *pgx.Conn, schema, table string, privileges []string) error {
 	user, name := quote(conn.Config().User), quote(schema)+"."+quote(table)
 	hidden := &backend.HiddenError{Engine: outbox.Postgres, Schema: schema, User: user, Err: errors.New("permission denied for schema " + schema)}
-	fix := fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s", quote(schema), user)
+	fix := diagnosis.SQL(fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s", quote(schema), user))
 	missing, _ := selectAll(ctx, conn, func(privilege *string) []any { return []any{privilege} }, `SELECT p.name
 		FROM pg_class t JOIN pg_namespace n ON n.oid = t.relnamespace, unnest(string_to_array($3::text, ',')) WITH ORDINALITY p(name, place)
 		WHERE n.nspname = $1::text AND t.relname = $2::text
 			AND NOT CASE p.name WHEN 'DELETE' THEN has_table_privilege(t.oid, p.name) ELSE has_any_column_privilege(t.oid, p.name) END
 		ORDER BY p.place`, schema, table, strings.Join(privileges, ","))
 	if len(missing) > 0 {
-		fix += "\n" + hidden.Grant(strings.Join(missing, ", "), name)
+		fix = fix.Say("\n").SQL(hidden.Grant(strings.Join(missing, ", "), name))
 	}
-	return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + name, Reason: hidden.Error(), Fix: fix, Err: hidden}
+	return diagnosis.Permission.New("table "+name, hidden.Error()).Wrap(hidden).Then(fix)
 }
 
 // tablePrivileges returns what a store needs on its table, as far as its options tell.

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -49,6 +50,6 @@ func TestOldServerIsRefusedByVersion(t *testing.T) {
 	_, logErr := LogAccess(t.Context(), url)
 	for _, err := range []error{storeErr, logErr} {
 		require.ErrorContains(t, err, "PostgreSQL 12.22 is too old")
-		require.Equal(t, event.SetupUsage, event.AsSetup(err).Kind)
+		require.Equal(t, diagnosis.Usage, diagnosis.As(err).Kind)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
@@ -21,7 +22,7 @@ func TestOpen_AnotherServer(t *testing.T) {
 		require.NoError(t, err)
 		for _, mode := range []string{"", "?sslmode=disable", "?sslmode=prefer"} {
 			e := refused(t, event.StoreOptions{URL: fmt.Sprintf("postgres://app:hunter2@%s/shop%s", u.Host, mode), Name: "n", Relay: "r", Table: ownTable()})
-			require.Equal(t, event.SetupUsage, e.Kind)
+			require.Equal(t, diagnosis.Usage, e.Kind)
 			require.Contains(t, e.Error(), u.Host+": the server is not PostgreSQL")
 			require.NotContains(t, e.Error(), "hunter2")
 		}
@@ -39,7 +40,7 @@ func TestStore_ReplicaAnswers(t *testing.T) {
 	exec(t, s.conn(), "UPDATE role SET replica = true")
 	gate.heal()
 	e := refused(t, s.options())
-	require.Equal(t, event.SetupUnreachable, e.Kind)
+	require.Equal(t, diagnosis.Unreachable, e.Kind)
 	require.Contains(t, e.Error(), "only a read-only replica is reachable")
 	until(t, "the pool to refuse the replica", func() bool {
 		_, err := st.Fetch(t.Context(), event.Fetch{Limit: 1, MaxBytes: 1})

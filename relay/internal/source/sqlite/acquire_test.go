@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -119,9 +120,9 @@ func TestOpen_locked(t *testing.T) {
 	tx, err := db.BeginTx(t.Context(), nil) // IMMEDIATE
 	require.NoError(t, err)
 	_, err = openWithDriver(t.Context(), event.StoreOptions{URL: "sqlite:" + path + "?busy_timeout=50ms", Table: ownTable()})
-	e := event.AsSetup(err)
+	e := diagnosis.As(err)
 	require.NotNil(t, e, "%v", err)
-	require.Equal(t, event.SetupConflict, e.Kind)
+	require.Equal(t, diagnosis.Conflict, e.Kind)
 	require.ErrorContains(t, err, "locked by another process")
 	require.NoError(t, tx.Rollback())
 	open(t, path, ownTable())
@@ -146,7 +147,7 @@ func TestParseURL(t *testing.T) {
 	for _, raw := range []string{"", "sqlite:", "postgres://x", "sqlite:a%zz", "sqlite::memory:",
 		"sqlite:a.db?busy_timeout=no", "sqlite:a.db?synchronous=off"} {
 		_, err := parseURL(raw)
-		require.NotNil(t, event.AsSetup(err), raw)
+		require.NotNil(t, diagnosis.As(err), raw)
 	}
 	// A name that URL and driver would both read otherwise is opened as it is.
 	dir := t.TempDir()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 )
 
@@ -13,7 +14,7 @@ import (
 func (s *tableDriver) describe(a *sqlstore.Admin) {
 	l := s.layout()
 	a.Dialect, a.Indexes = l.dialect(), l.indexes()
-	a.ScheduleIndex = l.offerScheduleIndex()
+	a.ScheduleIndex = diagnosis.SQL(l.offerScheduleIndex())
 	a.KeyTerm, a.TimeTerm = l.key, func(column string) string {
 		return strings.ReplaceAll(columnMillis(col(column)), "\n", " ") // Each line of advice is a remedy of its own.
 	}

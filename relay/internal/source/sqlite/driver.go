@@ -14,6 +14,7 @@ import (
 	driver "modernc.org/sqlite"
 	lib "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
@@ -172,10 +173,10 @@ func (s *tableDriver) bound(ctx context.Context) (context.Context, context.Cance
 
 // setup turns what SQLite says while opening into an error that names the next step.
 func (s *tableDriver) setup(err error) error {
-	if event.AsSetup(err) != nil {
+	if diagnosis.As(err) != nil {
 		return err
 	}
-	e := &event.SetupError{Thing: fmt.Sprintf("file %q", s.loc.path), Err: err}
+	e := &diagnosis.Diagnosis{Thing: fmt.Sprintf("file %q", s.loc.path), Err: err}
 	var code int
 	var se *driver.Error
 	if errors.As(err, &se) {
@@ -186,19 +187,19 @@ func (s *tableDriver) setup(err error) error {
 		if _, dirErr := os.Stat(filepath.Dir(s.loc.path)); !errors.Is(dirErr, os.ErrNotExist) {
 			return (&backend.MissingError{File: true, Err: err}).Setup(e.Thing, "does not exist")
 		}
-		e.Kind, e.Reason, e.Fix = event.SetupNotFound, "its directory does not exist", "correct database.url"
+		e.Kind, e.Reason, e.Fix = diagnosis.NotFound, "its directory does not exist", diagnosis.Say("correct database.url")
 	case errors.Is(err, os.ErrPermission), code == lib.SQLITE_PERM, code == lib.SQLITE_AUTH:
-		e.Kind, e.Reason, e.Fix = event.SetupPermission, "cannot be opened", "give the relay's user read and write permission on the file and its directory"
+		e.Kind, e.Reason, e.Fix = diagnosis.Permission, "cannot be opened", diagnosis.Say("give the relay's user read and write permission on the file and its directory")
 	case code == lib.SQLITE_READONLY, code == lib.SQLITE_CANTOPEN:
-		e.Kind, e.Reason = event.SetupPermission, "cannot be written"
-		e.Fix = "give the relay's user write permission on the file and its directory, which holds the write-ahead log"
+		e.Kind, e.Reason = diagnosis.Permission, "cannot be written"
+		e.Fix = diagnosis.Say("give the relay's user write permission on the file and its directory, which holds the write-ahead log")
 	case code == lib.SQLITE_NOTADB:
-		e.Kind, e.Reason, e.Fix = event.SetupUsage, "is not a SQLite database", "correct database.url"
+		e.Kind, e.Reason, e.Fix = diagnosis.Usage, "is not a SQLite database", diagnosis.Say("correct database.url")
 	case code == lib.SQLITE_CORRUPT:
-		e.Kind, e.Reason, e.Fix = event.SetupUsage, "is corrupt", "stop its writers, copy the file and its write-ahead log, and run PRAGMA integrity_check on the copy\nrestoring a backup loses later writes, and repeats events sent since"
+		e.Kind, e.Reason, e.Fix = diagnosis.Usage, "is corrupt", diagnosis.Say("stop its writers, copy the file and its write-ahead log, and run PRAGMA integrity_check on the copy\nrestoring a backup loses later writes, and repeats events sent since")
 	case code == lib.SQLITE_BUSY, code == lib.SQLITE_LOCKED:
-		e.Kind, e.Reason = event.SetupConflict, "is locked by another process"
-		e.Fix = "wait for that process to finish its transaction\nor raise busy_timeout in database.url"
+		e.Kind, e.Reason = diagnosis.Conflict, "is locked by another process"
+		e.Fix = diagnosis.Say("wait for that process to finish its transaction\nor raise busy_timeout in database.url")
 	default:
 		return fmt.Errorf("open %s: %w", s.loc.path, err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -31,7 +32,7 @@ func TestLanes_Refused(t *testing.T) {
 	t.Parallel()
 	path, _ := newFile(t, "")
 	_, err := openWithDriver(t.Context(), event.StoreOptions{URL: "sqlite:" + path, Table: ownTable(), Claim: event.ClaimLanes})
-	require.Equal(t, event.SetupUsage, event.AsSetup(err).Kind)
+	require.Equal(t, diagnosis.Usage, diagnosis.As(err).Kind)
 	s := open(t, path, ownTable())
 	require.ErrorContains(t, s.Own(t.Context(), nil), "claim: single")
 }

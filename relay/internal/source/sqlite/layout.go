@@ -86,7 +86,7 @@ func (s *tableDriver) findTable(ctx context.Context) error {
 	return nil
 }
 
-// newLayout makes the checks that only SQLite needs. Every problem is a *event.SetupError.
+// newLayout makes the checks that only SQLite needs. Every problem is a Diagnosis.
 func newLayout(ctx context.Context, db *sql.DB, c catalog, t *table.Layout) (*layout, error) {
 	o := t.Options
 	l := &layout{Layout: t, table: col(c.name), catalog: c, cols: t.Columns, own: o.Table.Own, delete: o.Table.AfterSend == "delete",

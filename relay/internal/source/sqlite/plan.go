@@ -125,8 +125,8 @@ func (l *layout) chooseScans(ctx context.Context, db *sql.DB) (found diagnosis.L
 		}
 	}
 	if l.fresh == l.table && l.cols.Status != "" {
-		found.Add(&diagnosis.Diagnosis{ID: diagnosis.TableIndex, Severity: diagnosis.Slow, Cause: "no index returns new rows in order, so each read scans extra rows",
-			Steps: []string{fmt.Sprintf(backend.BlocksWriters+"CREATE INDEX %s ON %s (%s) WHERE %s", col(l.catalog.name+"_postrider_new"), l.table, col(l.cols.Status), l.is.Pending)}})
+		found.Add(&diagnosis.Diagnosis{ID: diagnosis.TableIndex, Severity: diagnosis.Slow, Reason: "no index returns new rows in order, so each read scans extra rows",
+			Fix: diagnosis.Say(backend.BlocksWriters).SQL(fmt.Sprintf("CREATE INDEX %s ON %s (%s) WHERE %s", col(l.catalog.name+"_postrider_new"), l.table, col(l.cols.Status), l.is.Pending))})
 	}
 	return found, l.findScheduleIndex(ctx, db)
 }

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -91,7 +91,7 @@ func (s *tableDriver) checkUnreferenced(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + s.layout().table,
-		Reason: fmt.Sprintf("cannot delete expired rows: table %q references it", child), Fix: "to keep all rows, turn retention off\n" +
-			"or set outbox.cascade: allow to apply the foreign key's ON DELETE action; with CASCADE, that deletes the referencing rows"}
+	return diagnosis.Conflict.New("table "+s.layout().table,
+		fmt.Sprintf("cannot delete expired rows: table %q references it", child)).Say("to keep all rows, turn retention off\n" +
+		"or set outbox.cascade: allow to apply the foreign key's ON DELETE action; with CASCADE, that deletes the referencing rows")
 }

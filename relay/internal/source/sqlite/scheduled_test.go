@@ -36,11 +36,11 @@ func TestDiscard_ReportsAnEventThatCameDueBeforeTheCommit(t *testing.T) {
 func TestScheduleIndex_IsUsedAndNoLongerOffered(t *testing.T) {
 	t.Parallel()
 	path, db := newFile(t, "")
-	require.NotEmpty(t, open(t, path, ownTable()).SQL().ScheduleIndex)
+	require.NotEmpty(t, open(t, path, ownTable()).SQL().ScheduleIndex.String())
 	_, err := db.ExecContext(t.Context(), scheduleIndexDDL)
 	require.NoError(t, err)
 	s := open(t, path, ownTable())
-	require.Empty(t, s.SQL().ScheduleIndex)
+	require.Empty(t, s.SQL().ScheduleIndex.String())
 	require.Contains(t, s.layout().scan.New.From, scheduleIndex)
 
 	_, err = db.ExecContext(t.Context(), "DROP INDEX postrider_scheduled")

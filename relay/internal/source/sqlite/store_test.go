@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/schema"
@@ -172,24 +173,24 @@ func TestOpen_faults(t *testing.T) {
 	for _, c := range []struct {
 		name, url string
 		table     func(*event.Table)
-		kind      event.SetupKind
+		kind      diagnosis.Kind
 		says      string
 	}{
-		{"missing directory", "sqlite:/nowhere/at/all.db", nil, event.SetupNotFound, "directory does not exist"},
-		{"missing file", "sqlite:" + path + "x", nil, event.SetupNotFound, "does not exist"},
-		{"not a database", "sqlite:" + garbage, nil, event.SetupUsage, "is not a SQLite database"},
-		{"memory", "sqlite::memory:", nil, event.SetupUsage, "memory"},
-		{"unknown option", "sqlite:" + path + "?mode=ro", nil, event.SetupUsage, `option "mode"`},
-		{"missing table", "sqlite:" + path, func(t *event.Table) { t.Name = "outbox" }, event.SetupNotFound,
+		{"missing directory", "sqlite:/nowhere/at/all.db", nil, diagnosis.NotFound, "directory does not exist"},
+		{"missing file", "sqlite:" + path + "x", nil, diagnosis.NotFound, "does not exist"},
+		{"not a database", "sqlite:" + garbage, nil, diagnosis.Usage, "is not a SQLite database"},
+		{"memory", "sqlite::memory:", nil, diagnosis.Usage, "memory"},
+		{"unknown option", "sqlite:" + path + "?mode=ro", nil, diagnosis.Usage, `option "mode"`},
+		{"missing table", "sqlite:" + path, func(t *event.Table) { t.Name = "outbox" }, diagnosis.NotFound,
 			"the file has inbox_events, inbox_horizon, inbox_parked, inbox_watermarks, outbox_events"},
 		{"missing column", "sqlite:" + path, func(t *event.Table) { t.Columns.Payload = "body|data" },
-			event.SetupUsage, `no column "body" or "data" for payload`},
+			diagnosis.Usage, `no column "body" or "data" for payload`},
 		{"missing columns", "sqlite:" + path, func(t *event.Table) { t.Columns.Topic, t.Columns.MessageKey = "dest", "k" },
-			event.SetupUsage, `no column "dest" for topic, "k" for message_key (it has`},
-		{"time zone", "sqlite:" + path, func(t *event.Table) { t.TimeZone = "Asia/Shanghai" }, event.SetupUsage,
+			diagnosis.Usage, `no column "dest" for topic, "k" for message_key (it has`},
+		{"time zone", "sqlite:" + path, func(t *event.Table) { t.TimeZone = "Asia/Shanghai" }, diagnosis.Usage,
 			"supports only UTC"},
 		{"word that the CHECK refuses", "sqlite:" + path, func(t *event.Table) { t.States.Dead = "GIVEN UP" },
-			event.SetupUsage, `does not allow "GIVEN UP"`},
+			diagnosis.Usage, `does not allow "GIVEN UP"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -198,11 +199,11 @@ func TestOpen_faults(t *testing.T) {
 				c.table(&table)
 			}
 			_, err := openWithDriver(t.Context(), event.StoreOptions{URL: c.url, Table: table})
-			e := event.AsSetup(err)
+			e := diagnosis.As(err)
 			require.NotNil(t, e, "%v", err)
 			require.Equal(t, c.kind, e.Kind, "%v", err)
 			require.ErrorContains(t, err, c.says)
-			require.NotEmpty(t, e.Fix)
+			require.NotEmpty(t, e.Fix.String())
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -44,13 +45,13 @@ func TestCase_C13_reused_ids(t *testing.T) {
 			path, _ := newFile(t, c.ddl)
 			s, err := openWithDriver(t.Context(), event.StoreOptions{URL: "sqlite:" + path, Table: plain("o")})
 			if c.refusal != "" {
-				require.NotNil(t, event.AsSetup(err), "%v", err)
+				require.NotNil(t, diagnosis.As(err), "%v", err)
 				require.ErrorContains(t, err, c.refusal)
 				return
 			}
 			require.NoError(t, err)
 			defer s.Close()
-			require.Contains(t, strings.Join(s.Diagnoses().Notices(), "\n"), c.notice)
+			require.Contains(t, strings.Join(diagnosis.Strings(s.Diagnoses().Notices()), "\n"), c.notice)
 		})
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -92,6 +92,6 @@ func (l *location) dsn(path, mode string, busy time.Duration) string {
 }
 
 // usage is a set-up error about what the configuration says.
-func usage(thing, reason, fix string) *event.SetupError {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: thing, Reason: reason, Fix: fix}
+func usage(thing, reason, fix string) *diagnosis.Diagnosis {
+	return diagnosis.Usage.New(thing, reason).Say(fix)
 }

@@ -227,9 +227,9 @@ func TestMapped_DistantFailedRowHoldsItsKeyAndAScheduledOneDoesNot(t *testing.T)
 		table := event.Table{Columns: statusColumns, States: distinctStates}
 		table.Columns.CreatedAt = "created"
 		s := d.open(table)
-		if index := s.SQL().ScheduleIndex; d.Engine != outbox.SQLite {
+		if index := s.SQL().ScheduleIndex.String(); d.Engine != outbox.SQLite {
 			d.exec(index)
-			require.Empty(t, d.open(table).SQL().ScheduleIndex)
+			require.Empty(t, d.open(table).SQL().ScheduleIndex.String())
 		}
 		require.Equal(t, []string{"b2", "c1"}, drain(t, s))
 	})

@@ -63,10 +63,10 @@ func (s *Store) chooseShareLock(ctx context.Context) {
 		s.shareLock = lock
 		return
 	}
-	s.diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TablePrivileges, Severity: diagnosis.Fault,
-		Cause: fmt.Sprintf("table %s: user %s may not lock its rows, so a scheduled event is published if its cancellation commits after the due time; "+
+	s.diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TablePrivileges,
+		Reason: fmt.Sprintf("table %s: user %s may not lock its rows, so a scheduled event is published if its cancellation commits after the due time; "+
 			"if services cancel events, run", s.Table, s.User),
-		Lead: ": ", Steps: []string{fmt.Sprintf("GRANT UPDATE ON %s TO %s", s.Table, s.User)}})
+		Lead: ": ", Fix: diagnosis.SQL(fmt.Sprintf("GRANT UPDATE ON %s TO %s", s.Table, s.User))})
 }
 
 // stillDue compares event ids and times, because a service may have written another event in place of the one it canceled.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -95,8 +96,8 @@ func (s *Store) checkMapped(c *checks) {
 	s.adviseIndex(c.ctx)
 }
 
-func (s *Store) usage(reason, fix string) error {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + s.Table, Reason: reason, Fix: fix}
+func (s *Store) usage(reason string, fix diagnosis.Text) error {
+	return diagnosis.Usage.New("table "+s.Table, reason).Then(fix)
 }
 
 func (s *Store) warn(format string, args ...any) {
@@ -105,7 +106,7 @@ func (s *Store) warn(format string, args ...any) {
 
 func (s *Store) checkClaim(context.Context) error {
 	if s.options.Claim == event.ClaimRows {
-		return s.usage("cannot be used with relay.claim: rows, which needs an integer id and plain status and retry columns", "set relay.claim to lanes or single")
+		return s.usage("cannot be used with relay.claim: rows, which needs an integer id and plain status and retry columns", diagnosis.Say("set relay.claim to lanes or single"))
 	}
 	return nil
 }
@@ -122,14 +123,14 @@ func (s *Store) checkMarker(ctx context.Context) error {
 	case err != nil:
 		return err
 	case column != "":
-		fix := "set outbox.columns.sent_at: " + column + ", relay.after_send: mark (if the column is set on insert, map it as created_at instead)"
+		fix := diagnosis.Say("set outbox.columns.sent_at: " + column + ", relay.after_send: mark (if the column is set on insert, map it as created_at instead)")
 		if statusName.MatchString(column) || sentFlagName.MatchString(column) {
-			fix = "set outbox.columns.status: " + column + ", and outbox.states to its values\nor generate a mapping: postrider config init FILE --from-table NAME"
+			fix = diagnosis.Say("set outbox.columns.status: " + column + ", and outbox.states to its values\nor generate a mapping: ").Run("postrider config init FILE --from-table NAME")
 		}
 		return s.usage(fmt.Sprintf("has no status column mapped, so rows that column %q records as sent would be published again", column), fix)
 	case !s.deletes():
-		return s.usage("has no status column to distinguish sent rows from new ones", "set outbox.columns.status or outbox.columns.sent_at\n"+
-			"or, if no row has been published yet, set relay.after_send: delete, which publishes and deletes every row")
+		return s.usage("has no status column to distinguish sent rows from new ones", diagnosis.Say("set outbox.columns.status or outbox.columns.sent_at\n"+
+			"or, if no row has been published yet, set relay.after_send: delete, which publishes and deletes every row"))
 	}
 	return nil
 }
@@ -163,7 +164,7 @@ func (s *Store) checkTypes(context.Context) error {
 	need := func(key, column, what string, kinds ...db.Kind) {
 		if column != "" && !s.sql.Traits().Untyped && !slices.Contains(kinds, s.kind(column)) {
 			problems = append(problems, s.usage(fmt.Sprintf("column %q is %s, but is mapped as %s", column, s.column(column).FullType, what),
-				"correct outbox."+key))
+				diagnosis.Say("correct outbox."+key)))
 		}
 	}
 	c := &s.m.Columns
@@ -176,7 +177,7 @@ func (s *Store) checkTypes(context.Context) error {
 		need("columns or outbox.on_sent", column, "a time", db.KindInstant, db.KindLocalTime, db.KindInteger, db.KindText)
 	}
 	if s.column(c.Payload).Type == "oid" {
-		problems = append(problems, s.usage(fmt.Sprintf("column %q refers to a large object, which the relay does not read", c.Payload), "store payloads as text, JSON or bytea"))
+		problems = append(problems, s.usage(fmt.Sprintf("column %q refers to a large object, which the relay does not read", c.Payload), diagnosis.Say("store payloads as text, JSON or bytea")))
 	}
 	if s.Zone != "" && slices.ContainsFunc(s.timeColumns(), func(column string) bool { return s.kind(column) == db.KindLocalTime }) {
 		s.diagnoses.Note(fmt.Sprintf("table %s has timestamps without a time zone; interpreting them as %s (outbox.time_zone)", s.Table, s.Zone))
@@ -189,14 +190,14 @@ func (s *Store) checkValues(ctx context.Context) error {
 	var problems []error
 	if status := s.m.Columns.Status; status != "" {
 		// Presets name values that this table may never need.
-		if event.AsSetup(s.checkValue(ctx, "", status, mapping.Single(s.states.Sending))) != nil {
+		if diagnosis.As(s.checkValue(ctx, "", status, mapping.Single(s.states.Sending))) != nil {
 			s.states.Sending = ""
 		}
-		if s.deletes() && event.AsSetup(s.checkValue(ctx, "", status, mapping.Single(s.states.Sent))) != nil {
+		if s.deletes() && diagnosis.As(s.checkValue(ctx, "", status, mapping.Single(s.states.Sent))) != nil {
 			s.states.Sent = ""
 		}
 		if len(s.m.Pending) == 0 || len(s.ownValues(s.states.Sent)) == 0 && !s.deletes() {
-			problems = append(problems, s.usage("needs different status values for new and sent rows", "set outbox.states.new and outbox.states.sent"))
+			problems = append(problems, s.usage("needs different status values for new and sent rows", diagnosis.Say("set outbox.states.new and outbox.states.sent")))
 		}
 		problems = append(problems, s.checkValue(ctx, "states.new", status, s.m.Pending))
 		for _, name := range []event.State{event.StateSent, event.StateFailed, event.StateDead} {
@@ -208,7 +209,7 @@ func (s *Store) checkValues(ctx context.Context) error {
 	}
 	for _, a := range s.m.OnSent {
 		if slices.Contains(s.m.ID, a.Column) || a.Column == s.m.Columns.Status || a.Value.Null && !s.column(a.Column).Nullable {
-			problems = append(problems, s.usage(fmt.Sprintf("column %q cannot be set to that value when a row is sent", a.Column), "remove it from outbox.on_sent"))
+			problems = append(problems, s.usage(fmt.Sprintf("column %q cannot be set to that value when a row is sent", a.Column), diagnosis.Say("remove it from outbox.on_sent")))
 		} else if !a.Now {
 			problems = append(problems, s.checkValue(ctx, "on_sent", a.Column, []mapping.Value{a.Value}))
 		}
@@ -226,7 +227,7 @@ func (s *Store) checkValue(ctx context.Context, key, column string, values []map
 			return fmt.Errorf("check the values of column %q: %w", column, err)
 		}
 		if reason != "" {
-			return s.usage(fmt.Sprintf("column %q does not allow %q: %s", column, v.Text, reason), "set outbox."+key+" to the table's own value")
+			return s.usage(fmt.Sprintf("column %q does not allow %q: %s", column, v.Text, reason), diagnosis.Say("set outbox."+key+" to the table's own value"))
 		}
 	}
 	return nil
@@ -246,12 +247,12 @@ func (s *Store) checkID(context.Context) error {
 	index := s.uniqueIndex(s.m.ID)
 	if index == nil {
 		return s.usage(fmt.Sprintf("has no unique index on %s, so marking one row could mark another", strings.Join(s.m.ID, ", ")),
-			"set outbox.columns.id to all columns of the primary key or of a unique index")
+			diagnosis.Say("set outbox.columns.id to all columns of the primary key or of a unique index"))
 	}
 	s.idIndex = s.sql.ForceIndex(index.Name)
 	for _, column := range s.m.ID {
 		if s.kind(column) == db.KindFloat || s.column(column).Type == "bit" {
-			return s.usage(fmt.Sprintf("id column %q is %s, which cannot be matched exactly", column, s.column(column).FullType), "set outbox.columns.id to another unique column")
+			return s.usage(fmt.Sprintf("id column %q is %s, which cannot be matched exactly", column, s.column(column).FullType), diagnosis.Say("set outbox.columns.id to another unique column"))
 		}
 	}
 	return nil
@@ -299,8 +300,8 @@ func (s *Store) checkPrivilege(ctx context.Context, privilege, table string, sta
 	}
 	for _, statement := range statements {
 		if _, _, err := s.scalar(ctx, "EXPLAIN "+statement+" WHERE FALSE"); s.db.Denied(err) {
-			return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + table, Err: err,
-				Reason: fmt.Sprintf("user %s needs %s on it", s.User, privilege), Fix: fmt.Sprintf("GRANT %s ON %s TO %s", privilege, table, s.User)}
+			return diagnosis.Permission.New("table "+table,
+				fmt.Sprintf("user %s needs %s on it", s.User, privilege)).Wrap(err).SQL(fmt.Sprintf("GRANT %s ON %s TO %s", privilege, table, s.User))
 		} else if err != nil && (table != s.Table || !s.db.PolicyFailed(err)) {
 			return fmt.Errorf("check access to table %s: %w", table, err)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
@@ -21,8 +22,9 @@ const (
 	maxErrorChars = 4000
 
 	companionPrivileges = "SELECT, INSERT, UPDATE, DELETE"
-	createCompanion     = db.ApplyAsAdministrator + "\nthen run: "
 )
+
+var createCompanion = db.ApplyAsAdministrator.Say("\nthen run: ")
 
 // The state is FAILED, DEAD, DISCARDED or REDIRECTED, and times are in microseconds since 1970. For tag, see Store.tag.
 const companionDDL = `CREATE TABLE IF NOT EXISTS %s (
@@ -88,7 +90,9 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 				return err
 			}
 		}
-		s.warn("its companion table %s does not exist; a relay creates it if allowed to, or run: postrider schema apply", s.companion)
+		s.diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TableWarning, Severity: diagnosis.Risk, Thing: "table " + s.Table,
+			Reason: "its companion table " + s.companion + " does not exist",
+			Fix:    diagnosis.Say("a relay creates it if allowed to, or run: ").Run("postrider schema apply")})
 		return nil
 	default:
 		_, failure := s.db.Write(ctx, CompanionDDL(s.Engine, s.Table))
@@ -96,9 +100,9 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 			return err
 		}
 		if !s.hasCompanion {
-			return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + s.companion, Err: failure,
-				Reason: fmt.Sprintf("is needed for retries, but is missing or not accessible, and cannot be created: %v", failure),
-				Fix:    createCompanion + fmt.Sprintf("GRANT %s ON %s TO %s", companionPrivileges, s.companion, s.User)}
+			return diagnosis.Permission.New("table "+s.companion,
+				fmt.Sprintf("is needed for retries, but is missing or not accessible, and cannot be created: %v", failure)).Wrap(failure).
+				Then(createCompanion.SQL(fmt.Sprintf("GRANT %s ON %s TO %s", companionPrivileges, s.companion, s.User)))
 		}
 	}
 	read := "SELECT * FROM " + s.companion
@@ -114,8 +118,8 @@ func adviseCompanion(err error, o event.StoreOptions) {
 	c := &o.Table.Columns
 	wanted := c.Status == "" || c.RetryCount == "" || c.NextRetryAt == "" || mapping.Extended(o.Table)
 	if hidden, ok := errors.AsType[*db.HiddenError](err); ok && wanted && !o.ReadOnly {
-		event.AsSetup(err).Fix += "\nunless the companion table exists, " + createCompanion +
-			hidden.Grant(companionPrivileges, CompanionName(hidden.Engine, o.Table.Name))
+		diagnosis.As(err).Fix = diagnosis.As(err).Fix.Say("\nunless the companion table exists, ").Then(createCompanion).
+			SQL(hidden.Grant(companionPrivileges, CompanionName(hidden.Engine, o.Table.Name)))
 	}
 }
 

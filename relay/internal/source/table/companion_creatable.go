@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // checkCompanionCreatable predicts, without creating anything, whether a relay could create the companion and use it.
@@ -14,8 +14,8 @@ func (s *Store) checkCompanionCreatable(ctx context.Context) error {
 		read := "SELECT * FROM " + s.companion
 		for _, statement := range []string{read, "INSERT INTO " + s.companion + " " + read, "UPDATE " + s.companion + " SET attempts = 0", "DELETE FROM " + s.companion} {
 			// Whether or not it exists, a relay could not use it.
-			if denied := event.AsSetup(s.checkPrivilege(ctx, companionPrivileges, s.companion, statement)); denied != nil {
-				denied.Fix = "unless it exists, " + createCompanion + denied.Fix
+			if denied := diagnosis.As(s.checkPrivilege(ctx, companionPrivileges, s.companion, statement)); denied != nil {
+				denied.Fix = diagnosis.Say("unless it exists, ").Then(createCompanion).Then(denied.Fix)
 				return denied
 			}
 		}
@@ -23,9 +23,9 @@ func (s *Store) checkCompanionCreatable(ctx context.Context) error {
 	if may, err := s.mayCreateCompanion(ctx); may || err != nil {
 		return err
 	}
-	return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + s.companion,
-		Reason: fmt.Sprintf("is needed for retries, but is missing, and user %s may not create it", s.User),
-		Fix:    createCompanion + fmt.Sprintf("GRANT %s ON %s TO %s", companionPrivileges, s.companion, s.User)}
+	return diagnosis.Permission.New("table "+s.companion,
+		fmt.Sprintf("is needed for retries, but is missing, and user %s may not create it", s.User)).
+		Then(createCompanion.SQL(fmt.Sprintf("GRANT %s ON %s TO %s", companionPrivileges, s.companion, s.User)))
 }
 
 func (s *Store) mayCreateCompanion(ctx context.Context) (may bool, err error) {

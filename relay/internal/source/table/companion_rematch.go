@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -147,10 +148,9 @@ func (s *Store) checkLost(ctx context.Context, missing []stored) error {
 			return err
 		}
 		if len(rows) > 0 {
-			return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + s.Table,
-				Reason: fmt.Sprintf("the discarded row %q has no such id any more, and may now be one of the rows %q", h.row, rows),
-				Fix: fmt.Sprintf("to keep it discarded: UPDATE %s SET row_id = %s WHERE row_id = %s\nto publish it: %s", s.companion,
-					s.rowLiteral(rows[0]), s.rowLiteral(h.row), s.deleteRetries([]event.RowID{h.row}))}
+			return diagnosis.Conflict.New("table "+s.Table,
+				fmt.Sprintf("the discarded row %q has no such id any more, and may now be one of the rows %q", h.row, rows)).
+				Say("to keep it discarded: ").SQL(fmt.Sprintf("UPDATE %s SET row_id = %s WHERE row_id = %s", s.companion, s.rowLiteral(rows[0]), s.rowLiteral(h.row))).Say("\nto publish it: ").SQL(s.deleteRetries([]event.RowID{h.row}))
 		}
 	}
 	return nil

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
@@ -80,9 +80,9 @@ func (s *Store) takeOverCompanion(ctx context.Context) error {
 		rows := " FROM " + s.former + " WHERE row_id IN (" + db.Join(part, ",", s.rowLiteral) + ")"
 		_, err := s.db.Write(ctx, "DELETE FROM "+s.companion+" WHERE row_id IN (SELECT row_id"+rows+")", "INSERT INTO "+s.companion+" SELECT *"+rows, "DELETE"+rows)
 		if err != nil {
-			return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + s.former, Err: err,
-				Reason: fmt.Sprintf("holds dead or discarded events of table %s, which cannot be moved to %s: %v", s.Table, s.companion, err),
-				Fix:    fmt.Sprintf("GRANT SELECT, DELETE ON %s TO %s\nthen start again", s.former, s.User)}
+			return diagnosis.Conflict.New("table "+s.former,
+				fmt.Sprintf("holds dead or discarded events of table %s, which cannot be moved to %s: %v", s.Table, s.companion, err)).Wrap(err).
+				SQL("GRANT SELECT, DELETE ON " + s.former + " TO " + s.User).Say("\nthen start again")
 		}
 	}
 	return nil

@@ -53,7 +53,7 @@ func (s *Store) checkOrder(ctx context.Context) error {
 		return nil
 	case len(columns) == 0 && !s.RowIDs:
 		return s.usage("has no column that gives the order of events: its id is not an integer and created_at is not mapped",
-			"set outbox.order_by to a sequence or time column\nor, "+remedy+"\nor accept any order with outbox.order_by: none")
+			diagnosis.Say("set outbox.order_by to a sequence or time column\nor, "+remedy+"\nor accept any order with outbox.order_by: none"))
 	case s.RowIDs || s.integerID() || s.uniqueIndex(columns) != nil || slices.ContainsFunc(columns, s.isCounter):
 		s.diagnoses.Note("events are published in the order of " + strings.Join(s.order, ", "))
 		return nil
@@ -136,7 +136,7 @@ func (s *Store) adviseIndex(ctx context.Context) {
 	for _, column := range append([]string{marker}, s.orderColumns()...) {
 		terms = append(terms, s.sql.IndexTerm(s.column(column)))
 	}
-	s.diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TableIndex, Severity: diagnosis.Fault,
-		Cause: "table " + s.Table + ": no index finds its unsent rows, so polling scans the table and slows down as it grows",
-		Lead:  "; consider: ", Steps: []string{s.sql.CreateIndex("postrider_unsent", parts[len(parts)-1]+"_unsent", s.Table, terms)}})
+	s.diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TableIndex,
+		Reason: "table " + s.Table + ": no index finds its unsent rows, so polling scans the table and slows down as it grows",
+		Lead:   "; consider: ", Fix: s.sql.CreateIndex("postrider_unsent", parts[len(parts)-1]+"_unsent", s.Table, terms)})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -41,7 +42,7 @@ func (a adminTable) Requeue(ctx context.Context, ids []string, condition string,
 	}
 	for _, written := range a.m.OnSent {
 		if slices.Contains(a.m.Inputs, written.Column) {
-			return 0, a.usage(fmt.Sprintf("outbox.on_sent overwrites column %q, so sent events cannot be rebuilt", written.Column), "write the events again")
+			return 0, a.usage(fmt.Sprintf("outbox.on_sent overwrites column %q, so sent events cannot be rebuilt", written.Column), diagnosis.Say("write the events again"))
 		}
 		if written.Now && a.column(written.Column).Nullable { // the application may delete rows by this time
 			sets[written.Column] = "NULL"

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
 )
@@ -51,11 +52,11 @@ func (s *Store) withoutDistantRows() string {
 }
 
 // scheduleIndex implements sqlstore.Indexes.ScheduleIndex.
-func (s *Store) scheduleIndex() string {
+func (s *Store) scheduleIndex() diagnosis.Text {
 	columns := []string{s.m.Columns.Status, s.m.Columns.NextRetryAt}
 	serves := func(x db.Index) bool { return !x.Partial && len(x.Columns) > 1 && slices.Equal(x.Columns[:2], columns) }
 	if !s.skipsDistantRows() || slices.ContainsFunc(s.Indexes, serves) {
-		return ""
+		return nil
 	}
 	return s.sql.CreateIndex("postrider_due", "", s.Table, []string{s.sql.IndexTerm(s.column(columns[0])), s.sql.IndexTerm(s.column(columns[1]))})
 }

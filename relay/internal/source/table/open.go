@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -14,13 +15,13 @@ import (
 )
 
 // Open connects, checks the table and chooses its layout. Unless o is read-only, it creates a companion table if the
-// layout needs one. A problem that an operator must solve is a *event.SetupError.
+// layout needs one. A problem that an operator must solve is a Diagnosis.
 func Open(ctx context.Context, connect Connect, o event.StoreOptions) (*Store, error) {
 	if o.Table.Own && !mapping.Extended(o.Table) {
 		return open(ctx, connect, o, func(s *Store) (bool, error) {
 			if reason := s.whyNotPlain(); reason != "" {
-				return false, s.usage(reason, "use ALTER TABLE to restore the definition that postrider schema print shows\n"+
-					"or keep it, and set outbox.order_by: "+s.m.Columns.ID+", which reads the table as a mapped one")
+				return false, s.usage(reason, diagnosis.Say("use ALTER TABLE to restore the definition that ").Run("postrider schema print").Say(" shows\n"+
+					"or keep it, and set outbox.order_by: "+s.m.Columns.ID+", which reads the table as a mapped one"))
 			}
 			return false, nil
 		})
@@ -59,8 +60,8 @@ func Describe(ctx context.Context, connect Connect, o event.StoreOptions) (db.Ca
 // open calls isMapped only if the table has the mapped columns.
 func open(ctx context.Context, connect Connect, o event.StoreOptions, isMapped func(*Store) (bool, error)) (*Store, error) {
 	if o.Claim == event.ClaimLanes && o.Lanes < 1 {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "relay.lanes", Reason: fmt.Sprintf("must be at least 1, got %d", o.Lanes),
-			Fix: "set it to the number of partitions of the control topic"}
+		return nil, diagnosis.Usage.New("relay.lanes", fmt.Sprintf("must be at least 1, got %d", o.Lanes)).
+			Say("set it to the number of partitions of the control topic")
 	}
 	s, err := newStore(ctx, connect, o)
 	if err != nil {
@@ -151,7 +152,7 @@ func (s *Store) catalog() mapping.Catalog {
 func (s *Store) resolve(ctx context.Context) (err error) {
 	catalog := s.catalog()
 	catalog.Hidden = func(column string) error { // MySQL's catalog leaves out the columns that the user has no privilege on.
-		if err := s.checkReadable(ctx, []string{column}); event.AsSetup(err) != nil {
+		if err := s.checkReadable(ctx, []string{column}); diagnosis.As(err) != nil {
 			return err
 		}
 		return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -30,7 +31,7 @@ func TestOpen_WarnsOfTiesAndMissingIndexes(t *testing.T) {
 	eachServer(t, []string{"postgres"}, func(t *testing.T, d *database) {
 		d.createPlain("a1")
 		d.exec(plainRow("b1", 10))
-		warnings := d.open(uuidTable).Diagnoses().Warnings()
+		warnings := diagnosis.Strings(d.open(uuidTable).Diagnoses().Warnings())
 		require.Len(t, warnings, 1, "a tie between keys does not matter")
 		_, index, _ := strings.Cut(warnings[0], "consider: ")
 		index = strings.TrimPrefix(index, db.BlocksWriters)
@@ -38,8 +39,8 @@ func TestOpen_WarnsOfTiesAndMissingIndexes(t *testing.T) {
 		if s := d.open(uuidTable); d.Engine == outbox.SQLite {
 			require.Equal(t, []string{"a1", "b1", "a0"}, drain(t, s))
 		} else {
-			require.Len(t, s.Diagnoses().Warnings(), 1)
-			require.Regexp(t, "tied on n.*log tailing", s.Diagnoses().Warnings()[0])
+			require.Len(t, diagnosis.Strings(s.Diagnoses().Warnings()), 1)
+			require.Regexp(t, "tied on n.*log tailing", s.Diagnoses().Warnings()[0].String())
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -58,13 +59,14 @@ func (s *Store) checkMarkable(ctx context.Context) (keepsPadding bool, err error
 	} else if unpadded != nil {
 		return false, unpadded
 	}
-	s.diagnoses.Note(fmt.Sprintf("to mark rows faster, run: GRANT UPDATE (%s) ON %s TO %s", s.sql.Quote(padding), s.Table, s.User))
+	s.diagnoses.Add(&diagnosis.Diagnosis{Severity: diagnosis.Fact, Reason: "to mark rows faster, run", Lead: ": ",
+Fix: diagnosis.SQL(fmt.Sprintf("GRANT UPDATE (%s) ON %s TO %s", s.sql.Quote(padding), s.Table, s.User))})
 	return true, nil
 }
 
 func isDenied(err error) bool {
-	setup := event.AsSetup(err)
-	return setup != nil && setup.Kind == event.SetupPermission
+	setup := diagnosis.As(err)
+	return setup != nil && setup.Kind == diagnosis.Permission
 }
 
 // checkPlainStates requires the status column to accept each value that the relay writes, and forgets the others that
@@ -76,11 +78,11 @@ func (s *Store) checkPlainStates(ctx context.Context) (problems error) {
 	}
 	for _, name := range []event.State{event.StateNew, event.StateSending, event.StateSent, event.StateFailed, event.StateDead} {
 		key, value := "states."+strings.ToLower(string(name)), state.Word(s.states, name)
-		err := s.usage("has no status value for "+string(name)+" rows", "set outbox."+key+" to the table's own value")
+		err := s.usage("has no status value for "+string(name)+" rows", diagnosis.Say("set outbox."+key+" to the table's own value"))
 		if value != "" {
 			err = s.checkValue(ctx, key, status, []mapping.Value{{Text: value}})
 		}
-		switch rejected := event.AsSetup(err) != nil; {
+		switch rejected := diagnosis.As(err) != nil; {
 		case rejected && name == event.StateSent && s.deletes():
 			s.states.Sent = ""
 		case rejected && name == event.StateSending && s.options.Claim != event.ClaimRows:
@@ -97,10 +99,11 @@ func (s *Store) checkPlainMode(ctx context.Context) error {
 	case err != nil:
 		return err
 	case s.m.Columns.Status == "" && s.options.Claim == event.ClaimRows:
-		return s.usage("has no status column to write a claim to", "set relay.claim: lanes")
+		return s.usage("has no status column to write a claim to", diagnosis.Say("set relay.claim: lanes"))
 	case s.m.Columns.Status == "":
-		s.diagnoses.Note("table " + s.Table + " has no status column: failed and dead events are remembered only while the relay runs, " +
-			"until you run postrider schema apply and grant the relay access to the companion table")
+		s.diagnoses.Add(&diagnosis.Diagnosis{Severity: diagnosis.Fact, Lead: ", ",
+Reason: "table " + s.Table + " has no status column: failed and dead events are remembered only while the relay runs",
+Fix: diagnosis.Say("until you run ").Run("postrider schema apply").Say(" and grant the relay access to the companion table")})
 	}
 	return nil
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -13,7 +13,7 @@ import (
 )
 
 // Refusals is Store.Refusals for a table that a relay does not poll, or cannot open yet. It reads only the catalog.
-func Refusals(ctx context.Context, connect Connect, o event.StoreOptions) ([]preflight.Refusal, error) {
+func Refusals(ctx context.Context, connect Connect, o event.StoreOptions) (diagnosis.List, error) {
 	claim := o.Claim
 	s, err := newUnmarked(ctx, connect, o)
 	if err != nil {
@@ -28,36 +28,38 @@ func Refusals(ctx context.Context, connect Connect, o event.StoreOptions) ([]pre
 }
 
 // Refusals returns what the catalog shows to be wrong with the mapping. It reads no row, so a backlog cannot stop a relay.
-func (s *Store) Refusals(ctx context.Context) (found []preflight.Refusal, err error) {
-	add := func(id string, always bool, reason string, remedies ...string) {
-		found = append(found, preflight.Refusal{ID: id, Always: always, Err: event.AsSetup(s.usage(reason, strings.Join(remedies, "\n")))})
+func (s *Store) Refusals(ctx context.Context) (found diagnosis.List, err error) {
+	add := func(id string, severity diagnosis.Severity, reason string, remedies ...diagnosis.Text) {
+		refusal := diagnosis.As(s.usage(reason, diagnosis.Join(remedies, "\n")))
+		refusal.ID, refusal.Severity = id, severity
+		found.Add(refusal)
 	}
 	if s.catalog().IsModulith() && mapping.IgnoresListeners(s.m.Table) {
-		add(preflight.EveryListener, true, mapping.ListenersCause, mapping.ListenersFix)
+		add(preflight.EveryListener, diagnosis.RefusesStart, mapping.ListenersCause, mapping.ListenersFix)
 	}
 	if column := s.m.NumericIDColumn(s.isNumber); column != "" && s.m.Table.EventIDPrefix == "" {
-		add(preflight.NumericIDs, false, fmt.Sprintf("its event ids are the numbers in column %q, so a consumer of several outboxes would drop events as duplicates", column),
-			"set outbox.event_id_prefix to a name that no other outbox uses, such as billing-",
-			"or, if consumers know events by these numbers, or a relay has published them already, set outbox.event_id_prefix: none once every relay runs this release")
+		add(preflight.NumericIDs, diagnosis.RefusesFirstStart, fmt.Sprintf("its event ids are the numbers in column %q, so a consumer of several outboxes would drop events as duplicates", column),
+			diagnosis.Say("set outbox.event_id_prefix to a name that no other outbox uses, such as billing-"),
+			diagnosis.Say("or, if consumers know events by these numbers, or a relay has published them already, set outbox.event_id_prefix: none once every relay runs this release"))
 	}
 	order := s.orderColumns()
 	if len(order) == 0 || s.m.Table.AfterSend == "leave" { // The log has the commit order.
 		return found, nil
 	}
 	if c := s.column(order[0]); c.CachedSequence != "" {
-		add(preflight.UnrecordedOrder, true, fmt.Sprintf("is ordered by column %q, but each session caches its own numbers from sequence %s, so events would be reordered",
-			c.Name, c.CachedSequence), "ALTER SEQUENCE "+c.CachedSequence+" CACHE 1", "or set outbox.order_by to another column that records the order, or to none")
+		add(preflight.UnrecordedOrder, diagnosis.RefusesStart, fmt.Sprintf("is ordered by column %q, but each session caches its own numbers from sequence %s, so events would be reordered",
+			c.Name, c.CachedSequence), diagnosis.SQL("ALTER SEQUENCE "+c.CachedSequence+" CACHE 1"), diagnosis.Say("or set outbox.order_by to another column that records the order, or to none"))
 	} else if cause := s.unrecordedOrder(c); cause != "" {
 		advice, err := s.orderAdvice(ctx)
 		if err != nil {
 			return nil, err
 		}
-		remedies := []string{advice.Remedy()}
+		remedies := []diagnosis.Text{diagnosis.Say(advice.Remedy())}
 		if !s.sql.Traits().Embedded {
-			remedies = append(remedies, "or, to publish new events in commit order, set relay.source: tail and relay.after_send: leave")
+			remedies = append(remedies, diagnosis.Say("or, to publish new events in commit order, set relay.source: tail and relay.after_send: leave"))
 		}
-		add(preflight.UnrecordedOrder, false, "does not record the order of events: "+cause,
-			append(remedies, "or, if that cannot happen or you accept it, set outbox.order_by: "+c.Name, "or, if order does not matter, set outbox.order_by: none")...)
+		add(preflight.UnrecordedOrder, diagnosis.RefusesFirstStart, "does not record the order of events: "+cause,
+			append(remedies, diagnosis.Say("or, if that cannot happen or you accept it, set outbox.order_by: "+c.Name), diagnosis.Say("or, if order does not matter, set outbox.order_by: none"))...)
 	}
 	return found, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -27,8 +28,8 @@ func CreateCompanion(ctx context.Context, connect Connect, o event.StoreOptions)
 		if err := s.findCompanion(ctx); err != nil || s.hasCompanion {
 			return true, err
 		}
-		return false, &event.SetupError{Kind: event.SetupPermission, Thing: "table " + s.companion, Err: failure,
-			Reason: fmt.Sprintf("cannot be created: %v", failure), Fix: "use a user who may create tables, or pass on the output of: postrider schema print"}
+		return false, diagnosis.Permission.New("table "+s.companion,
+			fmt.Sprintf("cannot be created: %v", failure)).Wrap(failure).Say("use a user who may create tables, or pass on the output of: ").Run("postrider schema print")
 	})
 }
 
@@ -37,7 +38,7 @@ func CreateCompanion(ctx context.Context, connect Connect, o event.StoreOptions)
 func missingCompanion(ctx context.Context, connect Connect, o event.StoreOptions, report func(*Store) (bool, error)) ([]string, error) {
 	s, err := newStore(ctx, connect, o)
 	if missing, ok := errors.AsType[*db.MissingError](err); ok { // The usual remedy is this very command.
-		event.AsSetup(err).Fix = missing.Fix("create it with the application's migrations")
+		diagnosis.As(err).Fix = missing.Fix(diagnosis.Say("create it with the application's migrations"))
 	}
 	if err != nil {
 		return nil, err

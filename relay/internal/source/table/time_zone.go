@@ -74,8 +74,8 @@ func (s *Store) DiagnoseTimeZone(ctx context.Context, previous string) (found *d
 	if utcOnly {
 		fix = "make it write UTC, since outbox.time_zone does not apply to this table"
 	}
-	return &diagnosis.Diagnosis{ID: diagnosis.TableTimeZone, Severity: diagnosis.Fault, Cause: "table " + s.Table + ": " + symptom,
-		Steps: []string{"if the service writes times in another zone, " + fix}}, marker, nil
+	return &diagnosis.Diagnosis{ID: diagnosis.TableTimeZone, Reason: "table " + s.Table + ": " + symptom,
+		Fix: diagnosis.Say("if the service writes times in another zone, " + fix)}, marker, nil
 }
 
 func zoneDuration(seconds float64) time.Duration {

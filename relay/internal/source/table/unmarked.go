@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -53,7 +54,7 @@ func (s *Store) learnColumns(ctx context.Context) error {
 		if c.Status == "" {
 			break
 		}
-		if err := s.checkValue(ctx, "", c.Status, mapping.Single(*state)); event.AsSetup(err) != nil {
+		if err := s.checkValue(ctx, "", c.Status, mapping.Single(*state)); diagnosis.As(err) != nil {
 			*state = ""
 		} else if err != nil {
 			return err
@@ -157,8 +158,8 @@ func (u *Unmarked) write(ctx context.Context, privilege string, ids []string, st
 	for part := range slices.Chunk(asRowIDs(ids), s.rowsPerStatement()) {
 		n, err := s.db.Write(ctx, statement(part))
 		if s.db.Denied(err) || err != nil && s.db.SQL().SQLState(err) == "42501" {
-			return total, &event.SetupError{Kind: event.SetupPermission, Thing: "table " + s.Table, Err: err,
-				Reason: "this user lacks the " + privilege + " privilege", Fix: fmt.Sprintf("GRANT %s ON %s TO %s", privilege, s.Table, s.User)}
+			return total, diagnosis.Permission.New("table "+s.Table,
+				"this user lacks the "+privilege+" privilege").Wrap(err).SQL(fmt.Sprintf("GRANT %s ON %s TO %s", privilege, s.Table, s.User))
 		} else if err != nil {
 			return total, fmt.Errorf("%s on %s: %w", privilege, s.Table, err)
 		}
@@ -168,7 +169,7 @@ func (u *Unmarked) write(ctx context.Context, privilege string, ids []string, st
 }
 
 // AboutCompanion reports whether an error concerns the companion table rather than the outbox table.
-func AboutCompanion(err *event.SetupError) bool {
+func AboutCompanion(err *diagnosis.Diagnosis) bool {
 	return strings.HasSuffix(strings.TrimRight(err.Thing, "\"`"), "_postrider")
 }
 

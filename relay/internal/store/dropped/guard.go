@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -111,7 +112,7 @@ func (g *Guard) Keep(ctx context.Context, adding ...event.RowID) {
 		g.warn(err)
 	default:
 		g.next = time.Now().Add(keepAgain)
-		g.Log.Debug("cannot record that the parked or companion table has rows", "error", err.Error())
+		g.Log.Debug("cannot record that the parked or companion table has rows", "error", err)
 	}
 }
 
@@ -149,7 +150,7 @@ func (g *Guard) Saved() *Record { return g.saved.Load() }
 
 func (g *Guard) warn(err error) {
 	if g.Optional && !g.warned.Swap(true) {
-		g.Log.Warn("the control topic is unavailable, so a dropped companion table will not be noticed", "error", err.Error())
+		g.Log.Warn("the control topic is unavailable, so a dropped companion table will not be noticed", "error", err)
 	}
 }
 
@@ -161,7 +162,7 @@ func (g *Guard) Watch(ctx context.Context) error {
 		case err == nil:
 			g.Keep(ctx)
 		case errors.Is(err, ErrDropped):
-			return errors.New(event.AsSetup(err).Thing + " was dropped")
+			return errors.New(diagnosis.As(err).Thing + " was dropped")
 		}
 	}
 	return nil

@@ -61,7 +61,7 @@ func (l Ledger) Save(ctx context.Context, r *Record) error {
 	})
 }
 
-// use never returns a *event.SetupError, because the relay's own clients decide which of Kafka's errors are fatal.
+// use never returns a Diagnosis, because the relay's own clients decide which of Kafka's errors are fatal.
 func (l Ledger) use(ctx context.Context, f func(ctx context.Context, topic *control.Topic, exists bool) error) error {
 	c, err := l.Cluster.Connect(conn.Options{})
 	if err == nil {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -28,7 +28,7 @@ func (l *Reader) CheckTakeover(ctx context.Context) error {
 	}
 	source, err := store.ShowSource(ctx, l.Config)
 	if err == nil && source.State == store.PositionLost {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "change log", Reason: *source.Error, Fix: source.Recovery()}
+		return diagnosis.Conflict.New("change log", *source.Error).Then(source.Recovery())
 	}
 	return err
 }
@@ -37,7 +37,7 @@ func (l *Reader) CheckTakeover(ctx context.Context) error {
 func (l *Reader) CheckPrivileges(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, logCheckTimeout)
 	defer cancel()
-	if setup := event.AsSetup(l.Log.Check(ctx, true)); setup != nil && setup.Kind == event.SetupPermission {
+	if setup := diagnosis.As(l.Log.Check(ctx, true)); setup != nil && setup.Kind == diagnosis.Permission {
 		return setup
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
@@ -160,7 +161,7 @@ func (l *Reader) checkName(ctx context.Context) error {
 		if fatal := logrelay.OperatorError(err); fatal != nil || err == nil || ctx.Err() != nil {
 			return fatal
 		}
-		l.Logger.Warn("cannot read the log position; retrying", "error", err.Error())
+		l.Logger.Warn("cannot read the log position; retrying", "error", err)
 		if !task.Sleep(ctx, retainedLogInterval) {
 			return nil
 		}
@@ -182,7 +183,7 @@ func (l *Reader) read(ctx context.Context) error {
 		if errors.Is(err, cdc.ErrPositionLost) {
 			l.Condition.SetSource(condition.SourceLost, err.Error())
 		}
-		if event.AsSetup(err) != nil {
+		if diagnosis.As(err) != nil {
 			return err
 		}
 		task.Sleep(ctx, task.FirstWait)

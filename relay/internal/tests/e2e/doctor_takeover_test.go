@@ -29,7 +29,7 @@ func (r *rig) partitionerNote() string {
 	all := append(report.Findings, report.Notes...)
 	i := slices.IndexFunc(all, func(f preflight.Finding) bool { return f.ID == "order.partitioner" })
 	require.NotEqual(r.t, -1, i, "%+v", report)
-	return all[i].Evidence
+	return all[i].Evidence.String()
 }
 
 func TestDoctor_NotesMovingKeysBeforeAndAfterATakeover(t *testing.T) {

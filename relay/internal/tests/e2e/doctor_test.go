@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -32,7 +33,7 @@ func (r *rig) diagnose(args ...string) (report preflight.Report, ids []string, c
 	require.NoError(r.t, json.Unmarshal([]byte(stdout), &report), stderr)
 	for _, f := range report.Findings {
 		require.Contains(r.t, doctor.IDs(), f.ID)
-		require.NotEmpty(r.t, f.Fix, f.ID)
+		require.NotEmpty(r.t, diagnosis.Strings(f.Fix), f.ID)
 		ids = append(ids, f.ID)
 	}
 	slices.Sort(ids)
@@ -46,7 +47,7 @@ func (r *rig) finds(want string, args ...string) (fixes string) {
 	require.ElementsMatch(r.t, strings.Fields(want), ids, "%+v", report)
 	require.Equal(r.t, 3*min(len(ids), 1), code, "%+v", report)
 	for _, f := range report.Findings {
-		fixes += strings.Join(f.Fix, "\n") + "\n"
+		fixes += strings.Join(diagnosis.Strings(f.Fix), "\n") + "\n"
 	}
 	return fixes
 }
@@ -279,7 +280,7 @@ func TestDoctor_LogOnlyCreatesNothing(t *testing.T) {
 			r.set("relay.after_send", "mark")
 			report, ids, _ := r.diagnose()
 			require.Subset(t, ids, []string{"log.slot", "table.mode"})
-			r.exec(report.Findings[0].Fix[2])
+			r.exec(report.Findings[0].Fix[2].String())
 			r.set("relay.after_send", "leave")
 			r.finds("log.position")
 		}
@@ -322,7 +323,7 @@ func TestDoctor_ChecksOneServerWhileTheOtherIsDown(t *testing.T) {
 		r.set("kafka.request.timeout.ms", "1000")
 		report, ids, code := r.diagnose("--bootstrap-servers", down)
 		require.Equal(t, []string{"kafka.connection", "table.open"}, ids)
-		require.Contains(t, report.Skipped, preflight.Skipped{ID: "kafka.*", Reason: "cannot connect to Kafka"})
+		require.Contains(t, report.Skipped, preflight.Skipped{ID: "kafka.*", Reason: diagnosis.Say("cannot connect to Kafka")})
 		require.Equal(t, 6, code)
 	})
 }

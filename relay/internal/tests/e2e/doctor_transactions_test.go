@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -43,8 +44,8 @@ func TestDoctor_NamesTheKafkaTransactionThatHidesEvents(t *testing.T) {
 	found := openTransactions(report.Findings)
 	require.Len(t, found, 1, "%+v", report)
 	require.Equal(t, 3, code)
-	require.Contains(t, found[0].Evidence, fmt.Sprintf(`partition 1 of topic %[1]sOrder: transaction "%[1]s-billing"`, r.name))
-	require.Contains(t, strings.Join(found[0].Fix, "\n"), "Kafka aborts it 10m0s after it began")
+	require.Contains(t, found[0].Evidence.String(), fmt.Sprintf(`partition 1 of topic %[1]sOrder: transaction "%[1]s-billing"`, r.name))
+	require.Contains(t, strings.Join(diagnosis.Strings(found[0].Fix), "\n"), "Kafka aborts it 10m0s after it began")
 
 	abort()
 	r.await("the finding to go", func() bool {

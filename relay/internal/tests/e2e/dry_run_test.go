@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 )
 
@@ -83,7 +84,7 @@ func TestDryRunShowsTheSnapshotAndThenParkedEvents(t *testing.T) {
 	eachLogOps(t, nil, func(t *testing.T, r logOps) {
 		r.ok("schema", "apply", "--set=relay.after_send=mark") // without the companion tables
 		want, reader := r.previewBacklog(), r.selectOnlyFlag()
-		require.Contains(t, fmt.Sprint(r.dryRun(3, reader).Notes), "relay.snapshot")
+		require.Contains(t, fmt.Sprint(diagnosis.Strings(r.dryRun(3, reader).Notes)), "relay.snapshot")
 		skipped := r.dryRun(0, reader, "--set=relay.snapshot=never", "--scan=2")
 		require.Equal(t, preview.Totals{Pending: 2, Skip: 2}, skipped.Totals)
 		require.False(t, skipped.Complete)

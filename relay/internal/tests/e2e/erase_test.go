@@ -35,7 +35,7 @@ func TestErase_CoversTheTableAndItsArchives(t *testing.T) {
 		res := r.erase(0, "k1", "--archive", dir)
 		require.Equal(t, []int64{1, 1}, []int64{res.Rows, res.ArchivedRows})
 		require.Equal(t, r.name, res.Kafka[0].Topic)
-		require.NotContains(t, res.Kafka[0].Detail, "unknown")
+		require.NotContains(t, res.Kafka[0].Detail.String(), "unknown")
 		r.ok("archive", "restore", dir)
 		require.Equal(t, []string{"e2", "e3", "e4", "e6", "e7", "e8"}, r.column("SELECT event_id FROM outbox_events ORDER BY id"))
 

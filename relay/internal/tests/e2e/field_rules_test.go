@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -62,7 +63,7 @@ func TestFieldRules_PublishReplayAndVerifyAcrossARotation(t *testing.T) {
 		r.fieldRules()
 		r.insertPaid("e1", "k", sensitivePayload)
 		misspelled := r.dryRun(0, "--set", "protect.rules=[{event_type: paid, drop: cvv}, {event_type: Paid, drop: card}]")
-		require.Contains(t, strings.Join(misspelled.Notes, "\n"), `protect.rules for ["paid"]`)
+		require.Contains(t, strings.Join(diagnosis.Strings(misspelled.Notes), "\n"), `protect.rules for ["paid"]`)
 		r.requireRunMatches(r.dryRun(0))
 		r.rotateKey()
 		require.Equal(t, "identical", r.traceOf("e1").Record.State)

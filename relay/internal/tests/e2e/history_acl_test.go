@@ -55,7 +55,7 @@ func TestHistoryCommands_NeedOnlyTheACLsOfTheManual(t *testing.T) {
 		require.Contains(t, r.ok("deadletters", "trim", "--group", r.name, "--older-than", "0s", "--yes", "-o", "json"), `"letters": 2`)
 
 		r.withOnly("erase", "topic: DescribeConfigs")
-		require.NotContains(t, r.erase(0, "k0").Kafka[0].Detail, "unknown")
+		require.NotContains(t, r.erase(0, "k0").Kafka[0].Detail.String(), "unknown")
 
 		reads := []string{"group: Read", "topic: Read", "topic .dead: Read", "topic .replay: Read"}
 		r.withOnly("rewind", reads...)

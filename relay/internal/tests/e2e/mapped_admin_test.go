@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -158,7 +159,7 @@ func TestMappedAdminFiltersAndPages(t *testing.T) {
 		}
 		for _, f := range []event.Filter{{Topic: "unmapped"}, {After: "none"}} {
 			_, err := store.List(t.Context(), f)
-			require.NotNil(t, event.AsSetup(err), "%v", err)
+			require.NotNil(t, diagnosis.As(err), "%v", err)
 		}
 		n, err := store.Counts(t.Context(), 3)
 		require.NoError(t, err)

@@ -191,7 +191,7 @@ func TestDoctor_ReportsTheLogRetentionInLogOnlyMode(t *testing.T) {
 		r.ownTable()
 		report, _, _ := r.diagnose()
 		require.True(t, slices.ContainsFunc(slices.Concat(report.Notes, report.Findings), func(f preflight.Finding) bool {
-			return f.ID == "log.retention" && (strings.Contains(f.Evidence, "binlog_expire_logs_seconds") || strings.Contains(f.Evidence, "max_slot_wal_keep_size is 4GB"))
+			return f.ID == "log.retention" && (strings.Contains(f.Evidence.String(), "binlog_expire_logs_seconds") || strings.Contains(f.Evidence.String(), "max_slot_wal_keep_size is 4GB"))
 		}), report)
 	})
 }
@@ -201,7 +201,7 @@ func TestDoctor_GivesTheOrderOfAnUpgradeInLogOnlyMode(t *testing.T) {
 		r.ownTable()
 		report, _, _ := r.diagnose()
 		require.Equal(t, r.isPostgres(), slices.ContainsFunc(report.Notes, func(f preflight.Finding) bool {
-			return f.ID == "log.upgrade" && strings.Contains(f.Evidence, "postrider --set http.listen=off source resume")
+			return f.ID == "log.upgrade" && strings.Contains(f.Evidence.String(), "postrider --set http.listen=off source resume")
 		}))
 	})
 }

@@ -48,7 +48,7 @@ func TestPastedAdvice_ARedirectedEventHasOnlyCurrentRemedies(t *testing.T) {
 	}
 	failAgain("DEAD", r.name+"_missing")
 	report, _, _ := r.diagnose()
-	require.Contains(t, report.Findings[len(report.Findings)-1].Evidence, `no such topic"`, "a remedy without -c and the id is of no use")
+	require.Contains(t, report.Findings[len(report.Findings)-1].Evidence.String(), `no such topic"`, "a remedy without -c and the id is of no use")
 	require.Regexp(t, `if the name is wrong, correct the configuration.*--to-topic`, r.finds("events.dead kafka.topic table.index"))
 
 	failAgain("FAILED", r.name)

@@ -234,7 +234,7 @@ func TestPastedAdvice_DoctorNamesTheDeadEvent(t *testing.T) {
 		VALUES ('e $(1)', 'Order', 'k', 'T', ?, '{}', 'DEAD', ?)`,
 		r.name+"_missing", "[permanent] UNKNOWN_TOPIC_OR_PARTITION: no such topic ("+strings.Repeat("a long remedy ", 30)+")")
 	report, _, _ := r.diagnose()
-	require.Contains(t, report.Findings[len(report.Findings)-1].Evidence, `no such topic"`, "a part of a remedy is of no use")
+	require.Contains(t, report.Findings[len(report.Findings)-1].Evidence.String(), `no such topic"`, "a part of a remedy is of no use")
 	fixes := r.finds("events.dead kafka.topic")
 	r.pasteCommand(fixes, "events show", "")
 	r.pasteCommand(strings.ReplaceAll(fixes, "--to-topic NAME", "--to-topic "+r.name), "events retry '[^']*'", "")

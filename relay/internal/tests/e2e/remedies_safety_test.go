@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -89,7 +90,7 @@ func TestRemedy_PostponedEventsOfAMappedTable(t *testing.T) {
 		i := slices.IndexFunc(report.Findings, func(f preflight.Finding) bool { return f.ID == "events.postponed" })
 		require.GreaterOrEqual(t, i, 0, "%+v", report)
 		r.exec("UPDATE outbox_events SET status = 'SENT' WHERE id = 'a'")
-		r.exec(statementIn(t, strings.Join(report.Findings[i].Fix, "\n")))
+		r.exec(statementIn(t, strings.Join(diagnosis.Strings(report.Findings[i].Fix), "\n")))
 		require.Equal(t, 1, r.count("next_retry_at < "+r.inYear(2035)))
 		require.Equal(t, 1, r.count("id = 'b' AND created_at = "+r.inYear(2020)), "the column orders the events")
 		r.start("run") // MySQL rounds the new time to a whole second, which may be the next one.

@@ -196,9 +196,9 @@ func TestReplayFilterAdviceIsValidSQL(t *testing.T) {
 		require.NoError(t, err)
 		defer func() { _ = store.Close() }()
 		table, created := store.Queue().SQL(), map[string]bool{}
-		require.Empty(t, table.FilterAdvice(event.Filter{Key: "k", States: []event.State{event.StateDead}}))
+		require.Empty(t, table.FilterAdvice(event.Filter{Key: "k", States: []event.State{event.StateDead}}).String())
 		for _, f := range []event.Filter{{Key: "k"}, {Type: "t"}, {Topic: "t"}, {AggregateType: "a"}, {Period: event.Period{Since: duration.Bound{Age: 1}}}, {Error: "e"}} {
-			for line := range strings.SplitSeq(table.FilterAdvice(f), "\n") {
+			for line := range strings.SplitSeq(table.FilterAdvice(f).String(), "\n") {
 				_, statement, _ := strings.Cut(line, ": ")
 				require.Contains(t, statement, "CREATE INDEX")
 				if !created[statement] {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 const minimalRowImage = "?binlog_row_image=minimal"
@@ -87,7 +87,7 @@ func TestRowImage_NamesTheMissingGrant(t *testing.T) {
 			grant = strings.Replace(grant, "SESSION_VARIABLES_ADMIN", "BINLOG ADMIN", 1)
 		}
 		_, log, code := r.run("run", "--until-drained")
-		require.Equal(t, int(event.SetupPermission), code)
+		require.Equal(t, int(diagnosis.Permission), code)
 		require.Contains(t, log, grant)
 		require.Len(t, r.records(), 1)
 		require.Len(t, r.listedIDs("new"), 1, "looking needs no privilege")
@@ -107,7 +107,7 @@ func TestRowImage_PruneNamesTheMissingGrantAndDeletesNothing(t *testing.T) {
 		r.restrictTo("SELECT, DELETE")
 		r.set("database.url", r.urlWith(func(u *url.URL) { u.User = url.UserPassword(r.name, "pw") })+minimalRowImage)
 		require.Equal(t, 2, r.pruned("--dry-run"))
-		refusal := r.refusal(int(event.SetupPermission), "prune", "--yes")
+		refusal := r.refusal(int(diagnosis.Permission), "prune", "--yes")
 		require.Equal(t, 3, r.count("TRUE"))
 		r.exec(r.advised(refusal, `(GRANT [A-Z_ ]+ADMIN ON .*);`))
 		require.Equal(t, 2, r.pruned("--yes"))

@@ -105,7 +105,7 @@ func TestTraceFollowsAnEventToItsConsumers(t *testing.T) {
 		relay := r.start("run")
 		r.awaitCount("status IN ('SENT', 'DEAD')", 3)
 		relay.stop()
-		require.Contains(t, r.traceOf("e4").Waiting, "older event e3")
+		require.Contains(t, r.traceOf("e4").Waiting.String(), "older event e3")
 		require.EqualValues(t, 2, r.verifyReport(0).Checked)
 
 		group, first := r.name+"-reader", r.records()[0]

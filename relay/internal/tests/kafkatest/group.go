@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -130,10 +131,10 @@ func (m *Member) Wait(t testing.TB) error {
 	return m.err
 }
 
-// Refusal is Wait for a call that must end with a *event.SetupError.
-func (m *Member) Refusal(t testing.TB) *event.SetupError {
+// Refusal is Wait for a call that must end with a Diagnosis.
+func (m *Member) Refusal(t testing.TB) *diagnosis.Diagnosis {
 	t.Helper()
-	setup := event.AsSetup(m.Wait(t))
+	setup := diagnosis.As(m.Wait(t))
 	require.NotNil(t, setup, "%v", m.err)
 	return setup
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -36,7 +37,7 @@ func (c *fakeCluster) check(r *event.Record) *event.Failure {
 	defer c.mu.Unlock()
 	limit, exists := c.limits[r.Topic]
 	refused := func(code, format string, args ...any) *event.Failure {
-		return &event.Failure{Class: event.ClassPermanent, Code: code, Text: fmt.Sprintf(format, args...), Hint: "mend it"}
+		return &event.Failure{Class: event.ClassPermanent, Code: code, Text: fmt.Sprintf(format, args...), Hint: diagnosis.Say("mend it")}
 	}
 	switch {
 	case r.Topic == "" || len(r.Topic) > 249 || strings.Contains(r.Topic, " "):

@@ -171,7 +171,7 @@ func sinkOversize(b *sinkBed) {
 	require.Equal(b, "MESSAGE_TOO_LARGE", failure.Code)
 	require.Contains(b, failure.Text, topic)
 	require.Contains(b, failure.Text, "limit 100000 (max.message.bytes)")
-	require.NotEmpty(b, failure.Hint)
+	require.NotEmpty(b, failure.Hint.String())
 	require.Len(b, b.values(topic, 0), 100)
 }
 

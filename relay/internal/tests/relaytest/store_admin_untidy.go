@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -51,7 +52,7 @@ func adminUnmappedFilter(b *bed) {
 		}
 		for _, err := range errs {
 			require.ErrorContains(b, err, "outbox.columns."+column)
-			require.Equal(b, event.SetupUsage, event.AsSetup(err).Kind)
+			require.Equal(b, diagnosis.Usage, diagnosis.As(err).Kind)
 		}
 	}
 	if !c.hasCreatedAt("e1") {

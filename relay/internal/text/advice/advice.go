@@ -1,15 +1,15 @@
-// Package advice makes remedies run as they are pasted. Messages name a command in its shortest form, with EVENT_ID
-// and --group GROUP for what they do not know, and this package completes it where the text leaves the process.
-// Only text that Postrider wrote may be passed in. User data within it must be quoted, and is then left alone.
+// Package advice makes remedies run as they are pasted. A diagnosis.Text names a command in its shortest form, with EVENT_ID
+// and --group GROUP for what it does not know, and this package completes it where the text leaves the process.
+// It goes by the form of each step. Only stored.go searches a text, since what was stored has no steps.
 package advice
 
 import (
-	"cmp"
 	"context"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/shellquote"
 )
 
@@ -34,20 +34,17 @@ type Invocation struct {
 }
 
 const (
-	// quoted matches what %q and shellquote.Word produce.
-	quoted = `"(?:[^"\\\n]|\\.)*"|(?:^| )\$?'[^']*'(?:\\''[^']*')*`
-	word   = `(?:[^\s;,()'"\\]|,[^\s;,()'"]|'[^']*'|\\')+`
-	value  = `(?:[^-\s;,()'"\\]|'[^']*')(?:` + word + `)?` // a word that is no flag
+	word  = `(?:[^\s;,()'"\\]|,[^\s;,()'"]|'[^']*'|\\')+`
+	value = `(?:[^-\s;,()'"\\]|'[^']*')(?:` + word + `)?` // a word that is no flag
 
 	oneOutboxVerbs = "archive|compare|events|lanes|mode|partitions|prune|schema apply|source|topics|trace|verify"
 	otherVerbs     = "catalog|config print|config validate|connect-config|deadletters|doctor|inbox|plan|run|schema|status"
 )
 
-// command matches quoted text, or a command that reads the configuration.
-var command = regexp.MustCompile(`(?m)` + quoted + `|(?P<before>^|[ (])postrider(?P<outbox> --outbox ` + word + `)?` +
-	`(?P<rest> (?:(?P<one>` + oneOutboxVerbs + `)|` + otherVerbs + `)\b(?: [a-z]+)?(?: EVENT_ID| -[-a-z]+(?: ` + value + `)?)*)`)
-
 var (
+	// ownCommand matches a command that reads the configuration, up to its first operand.
+	ownCommand = regexp.MustCompile(`^postrider(?P<outbox> --outbox ` + word + `)?` +
+		`(?P<rest> (?:(?P<one>` + oneOutboxVerbs + `)|` + otherVerbs + `)\b(?: [a-z]+)?(?: EVENT_ID| -[-a-z]+(?: ` + value + `)?)*)`)
 	argument = regexp.MustCompile(word)
 	// A command with one of these flags names its own configuration, or needs none.
 	selectsItself = []string{"-c", "--database-url", "--help"}
@@ -55,31 +52,32 @@ var (
 
 // Complete adds what is known to each command in a remedy. A text may be completed with Outbox or EventID first, and
 // with Config later.
-func (in Invocation) Complete(text string) string {
-	if text = in.completeKafka(text); !strings.Contains(text, "postrider ") {
-		return text
-	}
-	return command.ReplaceAllStringFunc(text, func(found string) string {
-		m := command.FindStringSubmatch(found)
-		part := func(name string) string { return m[command.SubexpIndex(name)] }
-		words := argument.FindAllString(part("rest"), -1)
-		if len(words) == 0 || slices.ContainsFunc(words, func(w string) bool { return slices.Contains(selectsItself, w) }) {
-			return found
-		}
-		chosen := part("outbox") != "" || slices.Contains(words, "--outbox") || slices.Contains(words, "--all-outboxes")
-		line := part("before") + "postrider"
-		ignored := in.Ignored[in.outboxOf(argument.FindAllString(found, -1), part("one") != "")]
-		for _, f := range in.Config {
-			if slices.Contains(ignored, f) || f.Name == "--outbox" && chosen || f.Name == "--set" && overridden(f, words) {
-				continue
-			}
-			line, chosen = line+" "+f.Name+" "+f.Value, chosen || f.Name == "--outbox"
-		}
-		if !chosen && in.Outbox != "" && part("one") != "" {
-			line += " --outbox " + shellquote.Word(in.Outbox)
-		}
-		return line + part("outbox") + " " + strings.Join(in.fill(words), " ")
+func (in Invocation) Complete(text diagnosis.Text) diagnosis.Text {
+	return text.Map(diagnosis.Command, func(command string) string {
+		return ownCommand.ReplaceAllStringFunc(in.completeKafka(command), in.completeOwn)
 	})
+}
+
+func (in Invocation) completeOwn(command string) string {
+	m := ownCommand.FindStringSubmatch(command)
+	part := func(name string) string { return m[ownCommand.SubexpIndex(name)] }
+	words := argument.FindAllString(part("rest"), -1)
+	if slices.ContainsFunc(words, func(w string) bool { return slices.Contains(selectsItself, w) }) {
+		return command
+	}
+	chosen := part("outbox") != "" || slices.Contains(words, "--outbox") || slices.Contains(words, "--all-outboxes")
+	line := "postrider"
+	ignored := in.Ignored[in.outboxOf(argument.FindAllString(command, -1), part("one") != "")]
+	for _, f := range in.Config {
+		if slices.Contains(ignored, f) || f.Name == "--outbox" && chosen || f.Name == "--set" && overridden(f, words) {
+			continue
+		}
+		line, chosen = line+" "+f.Name+" "+f.Value, chosen || f.Name == "--outbox"
+	}
+	if !chosen && in.Outbox != "" && part("one") != "" {
+		line += " --outbox " + shellquote.Word(in.Outbox)
+	}
+	return line + part("outbox") + " " + strings.Join(in.fill(words), " ")
 }
 
 // outboxOf returns the quoted name of the outbox that a completed command chooses, or "".
@@ -132,20 +130,6 @@ func (in Invocation) fill(words []string) []string {
 		words = slices.Replace(words, i, i+2, group...)
 	}
 	return words
-}
-
-// storedRetry matches the commands that relays have written to last_error, and nothing that goes on differently.
-var storedRetry = regexp.MustCompile(`\brun postrider events retry(?:( --status DEAD(?: --error '[\w .:"/-]+')?)| EVENT_ID)?( --to-topic NAME)?([,;)]| for any |$)`)
-
-// LastError completes the remedy in an event's stored error. Anyone who writes the table can write that text, so only
-// the relay's own retry commands are recognized, and the text can only narrow them with a quoted filter. Kafka's tools get
-// no credentials here, because the text names the server that would receive them.
-func (in Invocation) LastError(text, eventID string) string {
-	in.EventID = eventID
-	return storedRetry.ReplaceAllStringFunc(text, func(found string) string {
-		m := storedRetry.FindStringSubmatch(found)
-		return in.Complete("run postrider events retry"+cmp.Or(m[1], " EVENT_ID")+m[2]) + m[3]
-	})
 }
 
 type contextKey struct{}

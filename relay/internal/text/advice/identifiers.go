@@ -3,6 +3,8 @@ package advice
 import (
 	"regexp"
 	"strings"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // keywords cannot be used unquoted everywhere in PostgreSQL or SQLite. MySQL's backticks need no escapes in a log.
@@ -25,10 +27,8 @@ var (
 
 // unquoteNames removes the quotes that the statements in a text do not need, and reports whether any double quote is
 // left in them.
-func unquoteNames(text string) (_ string, quotesLeft bool) {
-	lines := strings.Split(text, "\n")
-	for i, line := range lines {
-		prose, sql := cutSQL(line)
+func unquoteNames(text diagnosis.Text) (_ diagnosis.Text, quotesLeft bool) {
+	text = text.Map(diagnosis.Statement, func(sql string) string {
 		sql = quotedSQL.ReplaceAllStringFunc(sql, func(found string) string {
 			name := found[1 : len(found)-1]
 			if found[0] != '"' || !plainName.MatchString(name) || keywordFamily.MatchString(name) || strings.Contains(keywords, " "+name+" ") {
@@ -36,7 +36,8 @@ func unquoteNames(text string) (_ string, quotesLeft bool) {
 			}
 			return name
 		})
-		lines[i], quotesLeft = prose+sql, quotesLeft || strings.Contains(sql, `"`)
-	}
-	return strings.Join(lines, "\n"), quotesLeft
+		quotesLeft = quotesLeft || strings.Contains(sql, `"`)
+		return sql
+	})
+	return text, quotesLeft
 }

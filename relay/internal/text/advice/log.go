@@ -4,9 +4,12 @@ import (
 	"context"
 	"log/slog"
 	"regexp"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
-// Logger returns a logger that completes the remedies in its lines, each with the line's event_id.
+// Logger returns a logger that completes the remedies in its lines, each with the line's event_id. It finds them in the
+// values that are a diagnosis.Text or an error.
 func (in Invocation) Logger(log *slog.Logger) *slog.Logger {
 	return slog.New(handler{log.Handler(), in})
 }
@@ -32,10 +35,11 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	var remedies string
 	var escaped, noted bool
 	for a := range r.Attrs {
-		if a.Value.Kind() == slog.KindString && holdsRemedy(a.Key, aboutEvent) {
+		if text := remedyIn(a, aboutEvent); text != nil {
 			// Both log formats escape double quotes, which a database then rejects.
-			text, quotesLeft := unquoteNames(EndSQL(in.Complete(quotedFilter.ReplaceAllString(a.Value.String(), " --error '$1'"))))
-			a.Value, remedies, escaped = slog.StringValue(text), remedies+text, escaped || quotesLeft
+			text = text.Map(diagnosis.Command, func(c string) string { return quotedFilter.ReplaceAllString(c, " --error '$1'") })
+			text, quotesLeft := unquoteNames(EndSQL(in.Complete(text)))
+			a.Value, remedies, escaped = slog.AnyValue(text), remedies+text.String(), escaped || quotesLeft
 		}
 		noted = noted || a.Key == sqlNote // by an outer handler
 		out.AddAttrs(a)
@@ -49,14 +53,16 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, out)
 }
 
-func holdsRemedy(key string, aboutEvent bool) bool {
-	switch key {
-	case "hint", "fix", "advice", "warning", "notice":
-		return true
-	case "error": // An event's error may repeat its contents, and its remedy is in the hint.
-		return !aboutEvent
+func remedyIn(a slog.Attr, aboutEvent bool) diagnosis.Text {
+	switch v := a.Value.Any().(type) {
+	case diagnosis.Text:
+		return v
+	case error:
+		if !aboutEvent { // An event's remedy is in the hint.
+			return diagnosis.Message(v)
+		}
 	}
-	return false
+	return nil
 }
 
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {

@@ -1,55 +1,39 @@
 package advice
 
 import (
-	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
-// statement matches quoted text, or the start of an SQL statement. Messages put one at the end of its line, alone or
-// after a colon.
-var statement = regexp.MustCompile(quoted + `|(?:^|[:;] )((?:ALTER|BEGIN;|CALL|CREATE|DELETE FROM|DROP|GRANT|KILL|SELECT|SET|UPDATE) )`)
-
-// cutSQL splits a line before its first statement. sql is empty if it has none.
-func cutSQL(line string) (prose, sql string) {
-	for _, m := range statement.FindAllStringSubmatchIndex(line, -1) {
-		if start := m[2]; start >= 0 {
-			return line[:start], line[start:]
-		}
+// EndSQL adds the semicolon to a statement at the end of a text.
+func EndSQL(text diagnosis.Text) diagnosis.Text {
+	last := len(text) - 1
+	if last < 0 || text[last].Form != diagnosis.Statement || strings.HasSuffix(text[last].Text, ";") || strings.Contains(text[last].Text, "; -- ") {
+		return text
 	}
-	return line, ""
+	return text[:last].SQL(text[last].Text + ";")
 }
 
-// IsSQL reports whether a line of Steps is a statement.
-func IsSQL(line string) bool {
-	prose, sql := cutSQL(line)
-	return prose == "" && sql != ""
-}
-
-// EndSQL adds the semicolon to a statement at the end of a text that must stay on one line.
-func EndSQL(line string) string {
-	parts := strings.Split(line, "; ")
-	last := parts[len(parts)-1]
-	if _, sql := cutSQL(last); sql == "" || strings.HasSuffix(sql, ";") || strings.Contains(sql, "\n") {
-		return line
-	}
-	return line + ";"
-}
-
-// Steps splits remedies into lines, and gives each SQL statement a line of its own and a semicolon. The words before a
+// Lines splits remedies into lines, and gives each SQL statement a line of its own and a semicolon. The words before a
 // statement do not become a comment, because they often state a condition, and pasting both must not skip it.
-func Steps(remedies string) []string {
-	steps := []string{}
-	for line := range strings.SplitSeq(remedies, "\n") {
-		prose, sql := cutSQL(line)
-		if prose != "" {
-			steps = append(steps, strings.TrimSuffix(prose, " "))
+func Lines(remedies diagnosis.Text) []diagnosis.Text {
+	lines := []diagnosis.Text{}
+	for _, line := range remedies.Split("\n") {
+		var sql diagnosis.Text
+		if i := slices.IndexFunc(line, func(s diagnosis.Step) bool { return s.Form == diagnosis.Statement }); i >= 0 {
+			line, sql = line[:i], diagnosis.SQL(line[i:].String())
 		}
-		if sql != "" && !strings.HasSuffix(sql, ";") && !strings.Contains(sql, "; -- ") {
-			sql += ";"
+		if last := len(line) - 1; last >= 0 {
+			lines = append(lines, line[:last].Append(diagnosis.Step{Form: line[last].Form, Text: strings.TrimSuffix(line[last].Text, " ")}))
 		}
-		if sql != "" {
-			steps = append(steps, sql)
+		if sql != nil {
+			lines = append(lines, EndSQL(sql))
 		}
 	}
-	return steps
+	return lines
 }
+
+// HintFix puts each remedy of a failure's hint on its own line. A hint has the format in which last_error stores it.
+func HintFix(hint diagnosis.Text) diagnosis.Text { return diagnosis.Join(hint.Split("; "), "\n") }

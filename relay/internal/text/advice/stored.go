@@ -1,8 +1,11 @@
 package advice
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // storedFailure matches the start of what a relay writes to last_error.
@@ -39,5 +42,38 @@ func SplitStored(stored string) (cause string, remedies []string) {
 	return text[:open-1] + stored[len(text):], strings.Split(hint, "; ")
 }
 
-// HintFix puts each remedy of a failure's hint on its own line. A hint has the format in which last_error stores it.
-func HintFix(hint string) string { return strings.ReplaceAll(hint, "; ", "\n") }
+// storedRetry matches the commands that relays have written to last_error, and nothing that goes on differently.
+var storedRetry = regexp.MustCompile(`\brun postrider events retry(?:( --status DEAD(?: --error '[\w .:"/-]+')?)| EVENT_ID)?( --to-topic NAME)?([,;)]| for any |$)`)
+
+// LastError completes the remedy in an event's stored error. Anyone who writes the table can write that text, so only
+// the relay's own retry commands are recognized, and the text can only narrow them with a quoted filter. Kafka's tools get
+// no credentials here, because the text names the server that would receive them.
+func (in Invocation) LastError(text, eventID string) string {
+	in.EventID = eventID
+	return storedRetry.ReplaceAllStringFunc(text, func(found string) string {
+		m := storedRetry.FindStringSubmatch(found)
+		return "run " + in.completeOwn("postrider events retry"+cmp.Or(m[1], " EVENT_ID")+m[2]) + m[3]
+	})
+}
+
+// quoted matches what %q and shellquote.Word produce.
+const quoted = `"(?:[^"\\\n]|\\.)*"|(?:^| )\$?'[^']*'(?:\\''[^']*')*`
+
+// storedStep matches quoted text, a command, or the start of a statement, which stands at the start of a line or after a colon.
+var storedStep = regexp.MustCompile(`(?m)` + quoted + `|(?:^|[ (])((?:postrider (?:--outbox ` + word + ` )?[a-z-]+(?: [a-z]+)?|kafka-[a-z-]+\.sh)` +
+	`(?: EVENT_ID| -[-a-z]+(?: ` + value + `)?)*)` +
+	`|(?:^|[:;] )((?:ALTER|BEGIN;|CALL|CREATE|DELETE FROM|DROP|GRANT|KILL|SELECT|SET|UPDATE) (?:[^;\n]|;$|; -- )*)`)
+
+// Parse finds the steps of a text that relays store or exchange as a string: a status, a gap in a checkpoint, or a
+// repair's warning. Postrider must have written it, with user data quoted.
+func Parse(stored string) (text diagnosis.Text) {
+	end := 0
+	for _, m := range storedStep.FindAllStringSubmatchIndex(stored, -1) {
+		if m[2] >= 0 {
+			text, end = text.Say(stored[end:m[2]]).Run(stored[m[2]:m[3]]), m[3]
+		} else if m[4] >= 0 {
+			text, end = text.Say(stored[end:m[4]]).SQL(stored[m[4]:m[5]]), m[5]
+		}
+	}
+	return text.Say(stored[end:])
+}

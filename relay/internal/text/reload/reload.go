@@ -44,7 +44,7 @@ func (v *Value[T]) Get(read func(last T) (T, error)) (T, error) {
 	case err.Error() != v.reported:
 		v.reported = err.Error()
 		if log := cmp.Or(v.Log, logger.Load()); log != nil {
-			log.Warn("cannot reload the "+v.Name+"; keeping the previous ones", "error", v.reported)
+			log.Warn("cannot reload the "+v.Name+"; keeping the previous ones", "error", err)
 		}
 	}
 	return v.last, nil

@@ -147,7 +147,7 @@ func (s *session) writeBookmark(ctx context.Context) error {
 	case errors.Is(err, errBookmarkGone):
 		return err
 	case err != nil:
-		s.o.Logger.Debug("cannot record the log position in the database", "error", err.Error())
+		s.o.Logger.Debug("cannot record the log position in the database", "error", err)
 	default:
 		s.bookmarks.Bookmark, s.bookmarks.outdated = next, false
 		soon, err := s.o.Parked.ScheduledSoon(ctx)

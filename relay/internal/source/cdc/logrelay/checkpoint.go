@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
@@ -38,17 +39,17 @@ func ParseCheckpoint(stored []byte) (*Checkpoint, error) {
 	var c Checkpoint
 	err := json.Unmarshal(stored, &c)
 	if c.Format > checkpointFormat {
-		return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "log position", Fix: "upgrade this relay",
-			Reason: fmt.Sprintf("has format %d, but this version reads format %d", c.Format, checkpointFormat)}
+		return nil, diagnosis.Conflict.New("log position",
+			fmt.Sprintf("has format %d, but this version reads format %d", c.Format, checkpointFormat)).Say("upgrade this relay")
 	}
 	valid := err == nil && c.Format > 0
 	for _, i := range c.Park {
 		valid = valid && i >= 0 && i < c.Count
 	}
 	if !valid {
-		return nil, &event.SetupError{Kind: event.SetupConflict, Thing: "log position", Reason: "the checkpoint in the control topic is corrupt",
-			Fix: "stop all relays and delete the control topic; parked events that were sent but not yet marked will be sent again\n" +
-				"then see what a reset would miss or duplicate: postrider source reset --dry-run", Err: err}
+		return nil, diagnosis.Conflict.New("log position", "the checkpoint in the control topic is corrupt").Wrap(err).
+			Say("stop all relays and delete the control topic; parked events that were sent but not yet marked will be sent again\n" +
+				"then see what a reset would miss or duplicate: ").Run("postrider source reset --dry-run")
 	}
 	return &c, nil
 }

@@ -43,7 +43,7 @@ func (e *logEnds) ask(ctx context.Context, o *Options) {
 	} else {
 		pause = max(pause, 10*time.Since(now))
 		if !e.failing && ctx.Err() == nil {
-			o.Logger.Warn("cannot find the end of the log; scheduled events may be delayed", "error", err.Error())
+			o.Logger.Warn("cannot find the end of the log; scheduled events may be delayed", "error", err)
 		}
 	}
 	e.nextAsk, e.failing = time.Now().Add(pause), err != nil

@@ -7,15 +7,16 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // Parked is the table of events that could not be published straight from the log.
@@ -165,28 +166,31 @@ func (r *Relay) Lead(ctx context.Context, term cdc.Term) error {
 // OperatorError returns nil for an error that retrying may cure.
 func OperatorError(err error) error {
 	if gap, ok := errors.AsType[*cdc.Gap](err); ok {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "change log", Reason: gap.Reason, Fix: GapFix(gap), Err: err}
+		return diagnosis.Conflict.New("change log", gap.Reason).Wrap(err).Then(GapFix(gap))
 	}
 	if errors.Is(err, cdc.ErrPositionLost) {
-		return &event.SetupError{Kind: event.SetupConflict, Thing: "change log", Reason: err.Error(), Fix: LostFix, Err: err}
+		return diagnosis.Conflict.New("change log", err.Error()).Wrap(err).Then(LostFix)
 	}
-	if setup := event.AsSetup(err); setup != nil && setup.Kind != event.SetupUnreachable {
+	if setup := diagnosis.As(err); setup != nil && setup.Kind != diagnosis.Unreachable {
 		return err
 	}
 	return nil
 }
 
 // LostFix is the way on from a position that cannot be read from.
-const LostFix = "stop all relays, and publish what the log or the table has and Kafka lacks: postrider source resume\n" +
-	"or publish every row of the table, which duplicates events: postrider source reset --snapshot\n" +
-	"if this database is a copy, give it a unique outbox.name, and skip what it has inherited: postrider source reset --no-snapshot"
+var LostFix = diagnosis.Say("stop all relays, and publish what the log or the table has and Kafka lacks: ").Run("postrider source resume").
+	Say("\nor publish every row of the table, which duplicates events: ").Run("postrider source reset --snapshot").
+	Say("\nif this database is a copy, give it a unique outbox.name, and skip what it has inherited: ").Run("postrider source reset --no-snapshot")
 
 // GapFix lists the ways past a gap.
-func GapFix(gap *cdc.Gap) string {
-	return strings.TrimSpace(gap.Fix + "\n" +
-		"stop all relays, and insert any event that the log missed again, so that it is logged\n" +
-		"then continue from the same position: postrider source resume\n" +
-		"or publish every row of the table, which duplicates events: postrider source reset --snapshot")
+func GapFix(gap *cdc.Gap) diagnosis.Text {
+	var first diagnosis.Text
+	if gap.Fix != "" {
+		first = advice.Parse(gap.Fix + "\n")
+	}
+	return first.Say("stop all relays, and insert any event that the log missed again, so that it is logged\n").
+		Say("then continue from the same position: ").Run("postrider source resume").
+		Say("\nor publish every row of the table, which duplicates events: ").Run("postrider source reset --snapshot")
 }
 
 // report records a transient error, and logs it unless it is a repeat.
@@ -200,6 +204,6 @@ func (r *Relay) report(err error) {
 		repeated, *trouble = *trouble == err.Error(), err.Error()
 	})
 	if !repeated {
-		r.o.Logger.Warn("cannot relay from the log; retrying", "error", err.Error())
+		r.o.Logger.Warn("cannot relay from the log; retrying", "error", err)
 	}
 }

@@ -7,14 +7,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
 // ErrSnapshotUnset means that it is not known whether the rows in the table were published.
-var ErrSnapshotUnset = &event.SetupError{Kind: event.SetupUsage, Thing: "relay.snapshot",
-	Reason: "is not set, and the outbox table already has rows",
-	Fix:    "to publish them, even if they were published before, set relay.snapshot: initial\nto never publish them, set relay.snapshot: never"}
+var ErrSnapshotUnset = diagnosis.Usage.New("relay.snapshot",
+	"is not set, and the outbox table already has rows").
+	Say("to publish them, even if they were published before, set relay.snapshot: initial\nto never publish them, set relay.snapshot: never")
 
 // ErrNoCheckpoint means that the database has a log position and Kafka has none.
 var ErrNoCheckpoint = fmt.Errorf("%w: this outbox has been relayed before, but the control topic has no checkpoint; "+

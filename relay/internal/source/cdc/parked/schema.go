@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/parkedname"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
@@ -125,9 +126,9 @@ func (t *Table) Create(ctx context.Context) ([]string, error) {
 		err = t.exec(ctx, ddl...)
 	}
 	if db.Denied(err) {
-		return nil, &event.SetupError{Kind: event.SetupPermission, Thing: "table " + missing[0], Err: err,
-			Reason: "is missing or not accessible, and this user may not create it",
-			Fix:    t.creation(ctx)}
+		return nil, diagnosis.Permission.New("table "+missing[0],
+			"is missing or not accessible, and this user may not create it").Wrap(err).
+			Then(t.creation(ctx))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("create the parked table: %w", err)
@@ -143,11 +144,11 @@ func (t *Table) CheckOutbox(ctx context.Context) error {
 	}
 	switch {
 	case db.Denied(err):
-		return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + name, Err: err,
-			Reason: "this user lacks the SELECT privilege", Fix: t.grant(ctx, "SELECT", name)}
+		return diagnosis.Permission.New("table "+name,
+			"this user lacks the SELECT privilege").Wrap(err).SQL(t.grant(ctx, "SELECT", name))
 	case db.NoTable(err):
-		return &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + name, Reason: "does not exist", Err: &db.MissingError{Err: err},
-			Fix: "check outbox.table and database.url\nfor a new outbox, create Postrider's own table: postrider schema apply"}
+		return diagnosis.NotFound.New("table "+name, "does not exist").Wrap(&db.MissingError{Err: err}).
+			Say("check outbox.table and database.url\nfor a new outbox, create Postrider's own table: ").Run("postrider schema apply")
 	}
 	return err
 }
@@ -163,8 +164,8 @@ func (t *Table) CheckPrivileges(ctx context.Context) error {
 	}
 	// MySQL denies access to a table whether or not it exists, and a GRANT on a missing one fails.
 	if missing, _ := t.Missing(ctx); len(missing) > 0 {
-		return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + missing[0], Err: err,
-			Reason: "is missing or not accessible", Fix: t.creation(ctx)}
+		return diagnosis.Permission.New("table "+missing[0],
+			"is missing or not accessible").Wrap(err).Then(t.creation(ctx))
 	}
 	return t.mayNotPark(ctx, err)
 }
@@ -185,21 +186,21 @@ func (t *Table) mayNotCreate(ctx context.Context) bool {
 }
 
 // creation returns the steps that give the parked tables to a user who may not create them.
-func (t *Table) creation(ctx context.Context) string {
-	return db.ApplyAsAdministrator + "\n" + t.grants(ctx)
+func (t *Table) creation(ctx context.Context) diagnosis.Text {
+	return db.ApplyAsAdministrator.Say("\n").Then(t.grants(ctx))
 }
 
 func (t *Table) mayNotPark(ctx context.Context, denied error) error {
-	return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + t.events, Reason: "this user may not park events", Fix: t.grants(ctx), Err: denied}
+	return diagnosis.Permission.New("table "+t.events, "this user may not park events").Wrap(denied).Then(t.grants(ctx))
 }
 
-func (t *Table) grants(ctx context.Context) string {
-	return t.grant(ctx, eventsPrivileges, t.events) + "\n" + t.grant(ctx, statePrivileges, t.state)
+func (t *Table) grants(ctx context.Context) diagnosis.Text {
+	return diagnosis.SQL(t.grant(ctx, eventsPrivileges, t.events)).Say("\n").SQL(t.grant(ctx, statePrivileges, t.state))
 }
 
 // Remedies returns what a relay needs of the parked tables, for a user who cannot find out what it has.
-func Remedies(hidden *db.HiddenError, table string) string {
+func Remedies(hidden *db.HiddenError, table string) diagnosis.Text {
 	d := dialects.For(hidden.Engine)
-	return "unless the parked tables exist, " + db.ApplyAsAdministrator + "\n" +
-		"for a relay: " + hidden.Grant(eventsPrivileges, quoted(d, table, eventsSuffix)) + "\n" + hidden.Grant(statePrivileges, quoted(d, table, stateSuffix))
+	return diagnosis.Say("unless the parked tables exist, ").Then(db.ApplyAsAdministrator).
+		Say("\nfor a relay: ").SQL(hidden.Grant(eventsPrivileges, quoted(d, table, eventsSuffix))).Say("\n").SQL(hidden.Grant(statePrivileges, quoted(d, table, stateSuffix)))
 }

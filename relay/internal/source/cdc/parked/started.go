@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -17,8 +18,8 @@ func (t *Table) Started(ctx context.Context) (bool, error) {
 	}
 	seq, _, err := t.State(ctx)
 	if db.Denied(err) {
-		return false, &event.SetupError{Kind: event.SetupPermission, Thing: "table " + t.state, Err: err,
-			Reason: "this user lacks the SELECT privilege", Fix: t.grant(ctx, "SELECT", t.state)}
+		return false, diagnosis.Permission.New("table "+t.state,
+			"this user lacks the SELECT privilege").Wrap(err).SQL(t.grant(ctx, "SELECT", t.state))
 	}
 	return seq > 0, err
 }
@@ -41,14 +42,14 @@ func CheckReleased(ctx context.Context, a *sqlstore.Admin) error {
 	}
 	switch {
 	case db.Denied(err):
-		return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + state, Err: err,
-			Reason: "cannot be read to rule out log-only mode", Fix: db.Grant(ctx, d, a.Query, "SELECT", state)}
+		return diagnosis.Permission.New("table "+state,
+			"cannot be read to rule out log-only mode").Wrap(err).SQL(db.Grant(ctx, d, a.Query, "SELECT", state))
 	case err != nil:
 		return fmt.Errorf("check for log-only mode: %w", err)
 	case len(rows) == 0:
 		return nil
 	}
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + a.Name,
-		Reason: "is relayed with relay.after_send: leave, so polling it would republish its history",
-		Fix:    "set relay.source: tail and relay.after_send: leave\nto change the mode, stop the relays and run: postrider mode apply"}
+	return diagnosis.Conflict.New("table "+a.Name,
+		"is relayed with relay.after_send: leave, so polling it would republish its history").
+		Say("set relay.source: tail and relay.after_send: leave\nto change the mode, stop the relays and run: ").Run("postrider mode apply")
 }

@@ -73,7 +73,7 @@ func (f *Follower) Run(ctx context.Context) {
 		f.Report(err)
 		if opened || err.Error() != logged || time.Since(loggedAt) > remindEvery {
 			logged, loggedAt = err.Error(), time.Now()
-			f.Logger.Warn("cannot tail the log; falling back to polling", "error", logged, "poll_interval", f.interval.String())
+			f.Logger.Warn("cannot tail the log; falling back to polling", "error", err, "poll_interval", f.interval.String())
 		}
 		if opened && time.Since(began) > longestRetry {
 			retry = firstRetry

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // Width is the id range of a partition, as created by package schema. Partition n starts at id n*Width.
@@ -168,8 +168,8 @@ func (t *Table) Foreign(partition string) error {
 
 // Unsupported is the error for a table that cannot be maintained.
 func (t *Table) Unsupported(reason string) error {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + t.label, Reason: reason,
-		Fix: "use retention.mode: delete\nor see docs/reference/tables.md#converting-to-partitions"}
+	return diagnosis.Usage.New("table "+t.label, reason).
+		Say("use retention.mode: delete\nor see docs/reference/tables.md#converting-to-partitions")
 }
 
 // Exec runs a statement on Conn.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // stragglerWait is how long a search waits for the other hosts once one has answered as writable.
@@ -52,13 +52,13 @@ func choose(answers []answer) (answer, error) {
 		case best == nil, a.Writable && (!best.Writable || a.Timeline > best.Timeline):
 			best = a
 		case a.Writable && a.Timeline == 0 && a.ID != best.ID:
-			return answer{}, &event.SetupError{Kind: event.SetupUnreachable, Thing: "database.url",
-				Reason: fmt.Sprintf("both %s and %s are writable, so the primary is unknown", best.host, a.host),
-				Fix:    "make every other host read-only; on MySQL or MariaDB: SET GLOBAL read_only = ON\nor list only the primary"}
+			return answer{}, diagnosis.Unreachable.New("database.url",
+				fmt.Sprintf("both %s and %s are writable, so the primary is unknown", best.host, a.host)).
+				Say("make every other host read-only; on MySQL or MariaDB: ").SQL("SET GLOBAL read_only = ON").Say("\nor list only the primary")
 		}
 	}
 	if best != nil && !best.Writable && slices.ContainsFunc(failures, refused) { // that host may be the primary
-		failures = append(failures, &event.SetupError{Kind: event.SetupUnreachable, Thing: "server " + best.host, Reason: "is read-only"})
+		failures = append(failures, diagnosis.Unreachable.New("server "+best.host, "is read-only"))
 		best = nil
 	}
 	if best == nil {
@@ -69,8 +69,8 @@ func choose(answers []answer) (answer, error) {
 
 // refused reports whether a host has answered with a problem that waiting will not cure.
 func refused(err error) bool {
-	setup := event.AsSetup(err)
-	return setup != nil && setup.Kind != event.SetupUnreachable
+	setup := diagnosis.As(err)
+	return setup != nil && setup.Kind != diagnosis.Unreachable
 }
 
 // Combine reports why each host failed. Its kind is that of the first failure which waiting will not cure, if any.
@@ -78,20 +78,21 @@ func Combine(failures []error) error {
 	if len(failures) == 1 {
 		return failures[0]
 	}
-	all := &event.SetupError{Kind: event.SetupUnreachable, Thing: "database.url", Err: errors.Join(failures...)}
-	var reasons, fixes []string
+	all := &diagnosis.Diagnosis{Kind: diagnosis.Unreachable, Thing: "database.url", Err: errors.Join(failures...)}
+	var reasons []string
+	var fixes []diagnosis.Text
 	for _, err := range failures {
-		one := cmp.Or(event.AsSetup(err), &event.SetupError{Kind: event.SetupUnreachable, Thing: "a host", Reason: err.Error()})
+		one := cmp.Or(diagnosis.As(err), diagnosis.Unreachable.New("a host", err.Error()))
 		if reason := one.Thing + ": " + one.Reason; !slices.Contains(reasons, reason) {
 			reasons = append(reasons, reason)
 		}
-		if one.Kind != event.SetupUnreachable && all.Kind == event.SetupUnreachable {
+		if one.Kind != diagnosis.Unreachable && all.Kind == diagnosis.Unreachable {
 			all.Kind, fixes = one.Kind, nil
 		}
-		if one.Kind == all.Kind && one.Fix != "" && !slices.Contains(fixes, one.Fix) {
+		if one.Kind == all.Kind && one.Fix != nil && !slices.Contains(diagnosis.Strings(fixes), one.Fix.String()) {
 			fixes = append(fixes, one.Fix)
 		}
 	}
-	all.Reason, all.Fix = "no host is usable; "+strings.Join(reasons, "; "), strings.Join(fixes, "\n")
+	all.Reason, all.Fix = "no host is usable; "+strings.Join(reasons, "; "), diagnosis.Join(fixes, "\n")
 	return all
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 func TestChoose(t *testing.T) {
@@ -15,7 +15,7 @@ func TestChoose(t *testing.T) {
 	}
 	standby := answer{host: "standby"}
 	down := answer{host: "down", err: errors.New("connection refused")}
-	denied := answer{host: "denied", err: &event.SetupError{Kind: event.SetupPermission, Thing: "server denied", Reason: "rejects the user"}}
+	denied := answer{host: "denied", err: &diagnosis.Diagnosis{Kind: diagnosis.Permission, Thing: "server denied", Reason: "rejects the user"}}
 	alias := writable("a", 0)
 	alias.host = "alias"
 

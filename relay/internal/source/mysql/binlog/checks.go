@@ -7,13 +7,16 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // problems collects everything that is wrong, so that one round of fixes is enough.
-type problems struct{ reasons, fixes []string }
+type problems struct {
+	reasons []string
+	fixes   []diagnosis.Text
+}
 
-func (p *problems) add(reason string, fixes ...string) {
+func (p *problems) add(reason string, fixes ...diagnosis.Text) {
 	p.reasons, p.fixes = append(p.reasons, reason), append(p.fixes, fixes...)
 }
 
@@ -34,19 +37,19 @@ func (l *log) check(ctx context.Context, durable bool) error {
 		l.checkSettings(&p, settings)
 		l.checkColumns(&p)
 	}
-	kind := event.SetupUsage
+	kind := diagnosis.Usage
 	if settings["log_bin"] != "ON" {
-		p.add("log_bin is OFF", "add log_bin and a nonzero server_id to the [mysqld] section of the option file, and restart the server")
+		p.add("log_bin is OFF", diagnosis.Say("add log_bin and a nonzero server_id to the [mysqld] section of the option file, and restart the server"))
 	} else if missing, err := l.checkAccess(ctx, &p); err != nil {
 		return err
 	} else if missing != "" {
-		kind = event.SetupPermission
-		p.add("user "+l.table.Account+" lacks "+missing+" (the binlog holds the changes of every database)", "GRANT "+missing+" ON *.* TO "+l.table.Account+";")
+		kind = diagnosis.Permission
+		p.add("user "+l.table.Account+" lacks "+missing+" (the binlog holds the changes of every database)", diagnosis.SQL("GRANT "+missing+" ON *.* TO "+l.table.Account+";"))
 	}
 	if len(p.reasons) == 0 {
 		return nil
 	}
-	return &event.SetupError{Kind: kind, Thing: "binlog", Reason: strings.Join(p.reasons, "; "), Fix: strings.Join(p.fixes, "\n")}
+	return kind.New("binlog", strings.Join(p.reasons, "; ")).Then(diagnosis.Join(p.fixes, "\n"))
 }
 
 // Check implements cdc.Log.
@@ -65,22 +68,22 @@ func (l *log) checkSettings(p *problems, settings map[string]string) {
 			if settings[name] == "STATEMENT" {
 				reason += " (change the replicas first, or they stop)"
 			}
-			p.add(reason, set(name, want))
+			p.add(reason, diagnosis.SQL(set(name, want)))
 		}
 	}
 	if mode := settings["gtid_mode"]; !l.table.MariaDB && mode != "ON" {
-		var fixes []string
+		var fixes []diagnosis.Text
 		if settings["enforce_gtid_consistency"] == "OFF" {
-			fixes = append(fixes, set("enforce_gtid_consistency", "WARN")+" -- continue only if normal use logs no warnings: ON rejects those statements")
+			fixes = append(fixes, diagnosis.SQL(set("enforce_gtid_consistency", "WARN")+" -- continue only if normal use logs no warnings: ON rejects those statements"))
 		}
-		fixes = append(fixes, set("enforce_gtid_consistency", "ON"))
+		fixes = append(fixes, diagnosis.SQL(set("enforce_gtid_consistency", "ON")))
 		steps := []string{"OFF_PERMISSIVE", "ON_PERMISSIVE", "ON"} // the server moves one step at a time
 		for _, step := range steps[slices.Index(steps, mode)+1:] {
 			fix := set("gtid_mode", step)
 			if step == "ON_PERMISSIVE" {
 				fix += " -- continue only once the replicas have applied all earlier transactions"
 			}
-			fixes = append(fixes, fix)
+			fixes = append(fixes, diagnosis.SQL(fix))
 		}
 		p.add("gtid_mode is "+mode+", but must be ON (with replicas, complete each step on every server before the next)", fixes...)
 	}
@@ -96,7 +99,7 @@ func (l *log) checkColumns(p *problems) {
 		text := slices.Contains(l.table.Mapping.Read, name) && (!l.table.Mapping.IsExtra(name) || !extraType.MatchString(columnType))
 		if text && !decodableType.MatchString(columnType) || strings.HasSuffix(columnType, "COMPRESSED*/") {
 			p.add(fmt.Sprintf("column %q is %s, which the relay cannot read from the log", name, columnType),
-				fmt.Sprintf("change column %q to a plain text, binary or integer type", name))
+				diagnosis.Say(fmt.Sprintf("change column %q to a plain text, binary or integer type", name)))
 		}
 	}
 }
@@ -115,7 +118,7 @@ func (l *log) checkAccess(ctx context.Context, p *problems) (string, error) {
 		return "", err
 	case !included:
 		p.add(fmt.Sprintf("database %q is excluded by binlog_do_db or binlog_ignore_db", l.table.Schema),
-			"change the filter in the option file to include it, and restart the server; replicas then receive its changes too")
+			diagnosis.Say("change the filter in the option file to include it, and restart the server; replicas then receive its changes too"))
 	}
 	switch d, err := l.dumpAt(ctx, end, watchTimeout); {
 	case denied(err):

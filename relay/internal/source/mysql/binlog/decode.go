@@ -13,6 +13,7 @@ import (
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -63,8 +64,8 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 	}
 	m, err := mapping.ResolveLog(d.log.config, mapping.CatalogOf(d.log.table.Quoted, names))
 	if err != nil {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + d.log.table.Quoted + " as logged at " + gtid, Reason: event.AsSetup(err).Reason,
-			Fix: `in outbox.columns, map a renamed column as "new|old" and an added or dropped one as "name?"`}
+		return diagnosis.Usage.New("table "+d.log.table.Quoted+" as logged at "+gtid, diagnosis.As(err).Reason).
+			Say(`in outbox.columns, map a renamed column as "new|old" and an added or dropped one as "name?"`)
 	}
 	m.IgnoresCase = d.log.table.Mapping.IgnoresCase
 	d.mapping, d.columns, d.values = m, make([]*column, len(m.Read)), make([][]byte, len(m.Read))

@@ -7,12 +7,12 @@ import (
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
-var errDemoted = &event.SetupError{Kind: event.SetupUnreachable, Thing: "server", Reason: "is read-only, so it is not the primary",
-	Fix: "wait for the failover to finish\nor point database.url at the primary"}
+var errDemoted = diagnosis.Unreachable.New("server", "is read-only, so it is not the primary").
+	Say("wait for the failover to finish\nor point database.url at the primary")
 
 func lost(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", cdc.ErrPositionLost, fmt.Sprintf(format, args...))
@@ -20,8 +20,8 @@ func lost(format string, args ...any) error {
 
 // undecodable reports something in the log that reading again cannot get past.
 func undecodable(where, reason string) error {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "binlog at " + where, Reason: reason,
-		Fix: "correct the cause, then run postrider source reset --snapshot, which publishes every row in the table and so duplicates events"}
+	return diagnosis.Usage.New("binlog at "+where, reason).
+		Say("correct the cause, then run ").Run("postrider source reset --snapshot").Say(", which publishes every row in the table and so duplicates events")
 }
 
 // code returns the server's error number from either client library, or 0.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
@@ -60,11 +61,11 @@ func (r *reader) statement(t *transaction, schema, text string) {
 }
 
 // gap stops the reader at a transaction, unless an operator has accepted that.
-func (r *reader) gap(gtid, fix, format string, args ...any) error {
+func (r *reader) gap(gtid string, fix diagnosis.Text, format string, args ...any) error {
 	if r.scouting || slices.Contains(r.position.table.accepted, gtid) {
 		return nil
 	}
-	return &cdc.Gap{Reason: fmt.Sprintf(format, args...), Fix: fix, At: gtid}
+	return &cdc.Gap{Reason: fmt.Sprintf(format, args...), Fix: fix.String(), At: gtid}
 }
 
 // follow updates the table's state after a transaction. The position must not be emitted if it fails.
@@ -141,7 +142,7 @@ func (r *reader) change(t *transaction, c change) ([]arrival, error) {
 		}
 		s.current = c.other
 	case c.kind == renamed && c.other == s.current: // the name was free, so the reader has been following the wrong one
-		return nil, r.gap(t.gtid, "", "table %s was renamed to %s at %s; events inserted under its earlier name have not been read", c.table, c.other, t.gtid)
+		return nil, r.gap(t.gtid, nil, "table %s was renamed to %s at %s; events inserted under its earlier name have not been read", c.table, c.other, t.gtid)
 	case c.kind == renamed && takesOver(c.other):
 		returns := c.table == s.former // an insert into it would have been a gap
 		if s.takeOver(c.other); returns {
@@ -164,7 +165,7 @@ func (r *reader) change(t *transaction, c change) ([]arrival, error) {
 		s.former = tableName{}
 	case c.kind == viewed && takesOver(c.table):
 		if !slices.ContainsFunc(t.effects.mentions, func(m token) bool { return r.log.sameName(m.text, s.current.table) }) {
-			return nil, r.gap(t.gtid, "set outbox.table to the table behind the view, and run: postrider lanes reset",
+			return nil, r.gap(t.gtid, diagnosis.Say("set outbox.table to the table behind the view, and run: ").Run("postrider lanes reset"),
 				"table %s was replaced by a view of another table at %s", c.table, t.gtid)
 		}
 	}
@@ -217,16 +218,16 @@ func (r *reader) checkArrival(ctx context.Context, gtid string, a arrival) error
 	}
 	if errors.Is(err, errUnknown) && !copied {
 		if unlogged, err = r.findUnlogged(ctx, scope); a.replaces && unlogged != nil {
-			return r.gap(gtid, "", "%s at %s, and the table that it replaced is gone or cannot be compared; if they were all copied from it, no event is missed", what, gtid)
+			return r.gap(gtid, nil, "%s at %s, and the table that it replaced is gone or cannot be compared; if they were all copied from it, no event is missed", what, gtid)
 		}
 	}
 	switch unknown := errors.Is(err, errUnknown); {
 	case len(unlogged) > maxListed:
-		return r.gap(gtid, "", "%s at %s that the binlog does not show as its inserts: events %.60q and more", what, gtid, unlogged[:maxListed])
+		return r.gap(gtid, nil, "%s at %s that the binlog does not show as its inserts: events %.60q and more", what, gtid, unlogged[:maxListed])
 	case unlogged != nil:
-		return r.gap(gtid, "", "%s at %s that the binlog does not show as its inserts: events %.60q", what, gtid, unlogged)
+		return r.gap(gtid, nil, "%s at %s that the binlog does not show as its inserts: events %.60q", what, gtid, unlogged)
 	case unknown && !copied && !a.empty:
-		return r.gap(gtid, "", "%s at %s, unless that was empty, and has changed too much since to tell whether they were new events", what, gtid)
+		return r.gap(gtid, nil, "%s at %s, unless that was empty, and has changed too much since to tell whether they were new events", what, gtid)
 	case unknown && !a.empty:
 		r.log.logger.Warn("the outbox table was replaced by a copy that cannot be compared with it; going by its name, it is from an online schema change "+
 			"and holds no other events", "copy", a.from.String(), "gtid", gtid)
@@ -249,7 +250,7 @@ func (r *reader) findUnlogged(ctx context.Context, scope sqlstore.Scope) (ids []
 	err = r.log.table.SnapshotOf(ctx, scope, func() (err error) {
 		from := r.position
 		from.server, from.partial = "", map[string]int64{} // its offset is still that of the previous transaction
-		if later, since, err = r.log.insertedAfter(ctx, from); since.replaced || errors.Is(err, errTooManyInserts) || event.AsSetup(err) != nil {
+		if later, since, err = r.log.insertedAfter(ctx, from); since.replaced || errors.Is(err, errTooManyInserts) || diagnosis.As(err) != nil {
 			return errUnknown
 		}
 		return err

@@ -234,7 +234,7 @@ func (r *reader) findPrepared(ctx context.Context, commit *transaction) (*transa
 			return t, nil
 		}
 	}
-	return nil, r.gap(commit.gtid, "", "XA transaction %s was prepared in a binlog file that has been purged, so any events that it wrote cannot be read", commit.gtid)
+	return nil, r.gap(commit.gtid, nil, "XA transaction %s was prepared in a binlog file that has been purged, so any events that it wrote cannot be read", commit.gtid)
 }
 
 // preparedIn returns the XA transactions of one file that are undecided at end.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -175,10 +176,10 @@ func (r *rig) await(commits chan struct{}, ended chan error) {
 // fix runs the statements of a setup error that names all of causes.
 func (r *rig) fix(err error, causes ...string) {
 	r.Helper()
-	setup := event.AsSetup(err)
+	setup := diagnosis.As(err)
 	require.NotNil(r, setup, "%v", err)
 	for _, cause := range causes {
 		require.Contains(r, setup.Reason, cause)
 	}
-	r.exec(strings.Split(setup.Fix, "\n")...)
+	r.exec(strings.Split(setup.Fix.String(), "\n")...)
 }

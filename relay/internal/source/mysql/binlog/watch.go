@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -68,7 +68,7 @@ func (l *log) monitor(ctx context.Context) error {
 		}
 		if err := l.check(ctx, false); err == nil {
 			checked = grants
-		} else if event.AsSetup(err) != nil || denied(err) {
+		} else if diagnosis.As(err) != nil || denied(err) {
 			return err
 		}
 	}

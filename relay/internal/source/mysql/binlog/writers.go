@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // checkWrites fails if a transaction may have written events that the reader cannot take from its row events.
@@ -14,9 +16,9 @@ func (r *reader) checkWrites(ctx context.Context, gtid string, t *transaction) e
 	const fix = "make every writer's session use binlog_format = ROW"
 	switch {
 	case t.statement:
-		return r.gap(gtid, fix, "an insert into %s was logged as a statement at %s: the session's binlog_format was not ROW", r.log.table.Quoted, t.gtid)
+		return r.gap(gtid, diagnosis.Say(fix), "an insert into %s was logged as a statement at %s: the session's binlog_format was not ROW", r.log.table.Quoted, t.gtid)
 	case t.effects.former:
-		return r.gap(gtid, fmt.Sprintf("if %s is still the outbox, set outbox.table to it and run postrider lanes reset; then no event is missed", t.table.former),
+		return r.gap(gtid, diagnosis.Say(fmt.Sprintf("if %s is still the outbox, set outbox.table to it and run ", t.table.former)).Run("postrider lanes reset").Say("; then no event is missed"),
 			"rows were inserted at %s into %s, which was the outbox table until %s took its place", t.gtid, t.table.former, t.table.current)
 	case t.effects.writes == nil || r.scouting:
 		return nil
@@ -28,7 +30,7 @@ func (r *reader) checkWrites(ctx context.Context, gtid string, t *transaction) e
 	}
 	for _, name := range writers {
 		if t.effects.writes[tableName{t.table.current.schema, name}] {
-			return r.gap(gtid, fix, "a statement on %q, which can insert into %s, was logged without its rows at %s: the session's binlog_format was not ROW",
+			return r.gap(gtid, diagnosis.Say(fix), "a statement on %q, which can insert into %s, was logged without its rows at %s: the session's binlog_format was not ROW",
 				name, t.table.current, t.gtid)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -18,7 +19,9 @@ func (mysql) Counter(ctx context.Context, query db.Query, table, _ string) (c db
 	if err != nil || len(rows) == 0 {
 		return c, err
 	}
-	c.Raise = func(above int64) string { return fmt.Sprintf("ALTER TABLE %s AUTO_INCREMENT = %d", table, above+1) }
+	c.Raise = func(above int64) diagnosis.Text {
+		return diagnosis.SQL(fmt.Sprintf("ALTER TABLE %s AUTO_INCREMENT = %d", table, above+1))
+	}
 	if match := tableOptions.FindStringSubmatch(rows[0][1].String); match != nil {
 		next, _ := strconv.ParseInt(match[1], 10, 64)
 		c.Known, c.Reached = true, max(next-1, 0)

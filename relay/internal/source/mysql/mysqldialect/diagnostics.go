@@ -2,9 +2,9 @@ package mysqldialect
 
 import (
 	"context"
-	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
@@ -12,10 +12,11 @@ import (
 // In mysqlTransactions, trx_started is in the server's system time zone, whatever the session's is.
 const mysqlTransactions = `SELECT CONCAT('session ', p.id, ' of user ', p.user) AS who,
 		TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS age,
-		CONCAT('have its owner end it', CHAR(10 USING utf8mb4), 'or, if it is still open and its work may be lost, roll it back: KILL ', p.id) AS fix
+		CONCAT('have its owner end it', CHAR(10 USING utf8mb4), 'or, if it is still open and its work may be lost, roll it back: ') AS fix,
+		CONCAT('KILL ', p.id) AS stmt
 	FROM information_schema.innodb_trx JOIN information_schema.processlist p ON p.id = trx_mysql_thread_id WHERE p.db = DATABASE()`
 
-func (mysql) OpenTransactions(ctx context.Context, query db.Query, age time.Duration) ([]db.Problem, string, error) {
+func (mysql) OpenTransactions(ctx context.Context, query db.Query, age time.Duration) (diagnosis.List, string, error) {
 	const accessDenied, cannotConvertString = 1227, 3854
 	found, err := db.OldestTransactions(ctx, query, mysqlTransactions, age)
 	switch {
@@ -27,10 +28,10 @@ func (mysql) OpenTransactions(ctx context.Context, query db.Query, age time.Dura
 	return found, "", err
 }
 
-func (m mysql) HiddenCascades(ctx context.Context, query db.Query, table, user string) string {
+func (m mysql) HiddenCascades(ctx context.Context, query db.Query, table, user string) diagnosis.Text {
 	parts, err := outbox.SplitTable(table)
 	if err != nil {
-		return ""
+		return nil
 	}
 	// Only a user with a privilege on all the tables that it could be is told that a table does not exist.
 	sees := func(database string) bool {
@@ -39,12 +40,12 @@ func (m mysql) HiddenCascades(ctx context.Context, query db.Query, table, user s
 	}
 	switch database := m.Quote(parts[0]); {
 	case !sees(database):
-		return fmt.Sprintf("cannot see whether deleting rows of %s cascades to other tables: GRANT REFERENCES ON %s.* TO %s", table, database, user)
+		return diagnosis.Say("cannot see whether deleting rows of " + table + " cascades to other tables: ").SQL("GRANT REFERENCES ON " + database + ".* TO " + user)
 	case !sees("`postrider probe`"):
-		return fmt.Sprintf("cannot see whether deleting rows of %s cascades to other databases or, without the TRIGGER privilege, through a trigger; "+
-			"run postrider doctor once as an administrator, and set outbox.cascade: allow if you do not want this check", table)
+		return diagnosis.Say("cannot see whether deleting rows of " + table + " cascades to other databases or, without the TRIGGER privilege, through a trigger; " +
+			"run ").Run("postrider doctor").Say(" once as an administrator, and set outbox.cascade: allow if you do not want this check")
 	}
-	return ""
+	return nil
 }
 
 func (mysql) Explain() string { return "EXPLAIN FORMAT=JSON" }

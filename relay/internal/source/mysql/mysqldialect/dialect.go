@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -208,8 +209,8 @@ func (mysql) TableOptions() string {
 	return " ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin ROW_FORMAT = DYNAMIC"
 }
 
-func (mysql) CreateIndex(name, _, table string, columns []string) string {
-	return "CREATE INDEX " + name + " ON " + table + " " + db.Tuple(columns)
+func (mysql) CreateIndex(name, _, table string, columns []string) diagnosis.Text {
+	return diagnosis.SQL("CREATE INDEX " + name + " ON " + table + " " + db.Tuple(columns))
 }
 
 func (m mysql) IndexTerm(c db.Column) string {

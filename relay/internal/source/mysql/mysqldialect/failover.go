@@ -7,11 +7,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
 // Failover reads each setting under the name that the server has for it.
-func (mysql) Failover(ctx context.Context, query db.Query, hosts []db.Standby, position bool) (problems []db.Problem, notes []string, err error) {
+func (mysql) Failover(ctx context.Context, query db.Query, hosts []db.Standby, position bool) (problems diagnosis.List, notes []diagnosis.Text, err error) {
 	values, names := map[string]string{}, map[string]string{}
 	for _, show := range []string{"VARIABLES", "STATUS"} {
 		rows, err := query(ctx, "SHOW GLOBAL "+show+" WHERE Variable_name LIKE 'rpl_semi_sync_master%' OR Variable_name LIKE 'rpl_semi_sync_source%'")
@@ -27,16 +28,16 @@ func (mysql) Failover(ctx context.Context, query db.Query, hosts []db.Standby, p
 	case values["enabled"] != "ON" && len(hosts) == 0 && !hasReplicas(ctx, query):
 		return nil, nil, nil
 	case values["enabled"] != "ON":
-		notes = append(notes, db.Asynchronous+"; to prevent that, use semi-synchronous replication")
+		notes = append(notes, diagnosis.Say(db.Asynchronous+"; to prevent that, use semi-synchronous replication"))
 	case values["status"] != "ON":
-		problems = append(problems, db.Problem{Evidence: "semi-synchronous replication has fallen back to asynchronous (" + names["status"] + " is OFF)",
-			Fix: "reconnect the replica\nto keep commits waiting instead, raise " + names["timeout"]})
+		problems = append(problems, &diagnosis.Diagnosis{Reason: "semi-synchronous replication has fallen back to asynchronous (" + names["status"] + " is OFF)",
+			Fix: diagnosis.Say("reconnect the replica\nto keep commits waiting instead, raise " + names["timeout"])})
 	case timeout < uint64(time.Hour.Milliseconds()):
-		notes = append(notes, fmt.Sprintf("%s is %d: after that many milliseconds without a replica, replication is asynchronous", names["timeout"], timeout))
+		notes = append(notes, diagnosis.Say(fmt.Sprintf("%s is %d: after that many milliseconds without a replica, replication is asynchronous", names["timeout"], timeout)))
 	}
 	if values["enabled"] == "ON" && values["wait_point"] == "AFTER_COMMIT" {
-		problems = append(problems, db.Problem{Evidence: names["wait_point"] + " is AFTER_COMMIT, so events are published before a replica has them",
-			Fix: "SET GLOBAL " + names["wait_point"] + " = AFTER_SYNC; -- also set it in the option file, and on the replicas"})
+		problems = append(problems, &diagnosis.Diagnosis{Reason: names["wait_point"] + " is AFTER_COMMIT, so events are published before a replica has them",
+			Fix: diagnosis.SQL("SET GLOBAL " + names["wait_point"] + " = AFTER_SYNC; -- also set it in the option file, and on the replicas")})
 	}
 	if !position {
 		return problems, notes, nil
@@ -49,14 +50,14 @@ func (mysql) Failover(ctx context.Context, query db.Query, hosts []db.Standby, p
 		}
 		for _, r := range wrong {
 			want := cmp.Or(map[string]string{"binlog_format": "ROW", "binlog_row_image": "FULL", "binlog_row_metadata": "FULL"}[r[0].String], "ON")
-			problems = append(problems, db.Problem{Evidence: fmt.Sprintf("%s is %s on %s, so the relay cannot resume there", r[0].String, r[1].String, host.Host),
-				Fix: fmt.Sprintf("set %s = %s in its option file, and restart it", r[0].String, want)})
+			problems = append(problems, &diagnosis.Diagnosis{Reason: fmt.Sprintf("%s is %s on %s, so the relay cannot resume there", r[0].String, r[1].String, host.Host),
+				Fix: diagnosis.Say(fmt.Sprintf("set %s = %s in its option file, and restart it", r[0].String, want))})
 		}
 	}
 	if len(hosts) == 0 {
-		notes = append(notes, "no replica was inspected; each needs the primary's binlog settings and log_replica_updates (log_slave_updates), which doctor checks if database.url lists its host")
+		notes = append(notes, diagnosis.Say("no replica was inspected; each needs the primary's binlog settings and log_replica_updates (log_slave_updates), which doctor checks if database.url lists its host"))
 	} else if len(problems) == 0 && values["enabled"] == "ON" {
-		notes = append(notes, "the log position would survive a failover")
+		notes = append(notes, diagnosis.Say("the log position would survive a failover"))
 	}
 	return problems, notes, nil
 }

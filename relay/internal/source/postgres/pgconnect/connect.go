@@ -1,5 +1,5 @@
 // Package pgconnect connects to PostgreSQL. It parses database.url, finds the primary among its hosts, detects a pooler,
-// and turns a failed connection into a *event.SetupError with a remedy. It knows nothing of tables.
+// and turns a failed connection into a Diagnosis with a remedy. It knows nothing of tables.
 //
 // # Invariants
 //
@@ -22,6 +22,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -68,8 +69,8 @@ func Open(ctx context.Context, o event.StoreOptions, minVersion int) (*Probe, er
 func (p *Probe) inspect(ctx context.Context, o event.StoreOptions, minVersion int) (err error) {
 	conn, timeout := p.Conn.PgConn(), o.StatementTimeout
 	if olderThan(conn, minVersion) {
-		return &event.SetupError{Kind: event.SetupUsage, Thing: "server",
-			Reason: "PostgreSQL " + conn.ParameterStatus("server_version") + " is too old", Fix: fmt.Sprintf("use PostgreSQL %d or later", minVersion)}
+		return diagnosis.Usage.New("server",
+			"PostgreSQL "+conn.ParameterStatus("server_version")+" is too old").Say(fmt.Sprintf("use PostgreSQL %d or later", minVersion))
 	}
 	limited, cancel := context.WithTimeout(ctx, timeout+Grace)
 	defer cancel()

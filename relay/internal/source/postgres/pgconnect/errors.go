@@ -15,8 +15,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/db/primary"
 )
@@ -29,7 +29,7 @@ func ExplainContext(ctx context.Context, url string, config *pgx.ConnConfig, err
 	return Explain(url, config, err)
 }
 
-// Explain turns a failure to connect into a *event.SetupError with the cause and a remedy.
+// Explain turns a failure to connect into a Diagnosis with the cause and a remedy.
 func Explain(url string, config *pgx.ConnConfig, err error) error {
 	if each := eachHostError(url, config, err); each != nil {
 		return each
@@ -53,7 +53,7 @@ func eachHostError(url string, config *pgx.ConnConfig, err error) error {
 			if strings.HasPrefix(attempt.Error(), addressOf(e)+" ") && !errors.Is(attempt, primary.ErrNotPrimary) &&
 				(!refusedTLS(attempt) || requiresTLS(config)) {
 				failure := hostError(url, config, addressOf(e), attempt)
-				if setup := event.AsSetup(failure); setup != nil && errors.Is(attempt, pgconn.ErrStandbyConnection) {
+				if setup := diagnosis.As(failure); setup != nil && errors.Is(attempt, pgconn.ErrStandbyConnection) {
 					setup.Reason = "is a read-only replica"
 				}
 				failures = append(failures, failure)
@@ -68,7 +68,7 @@ func eachHostError(url string, config *pgx.ConnConfig, err error) error {
 }
 
 func hostError(url string, config *pgx.ConnConfig, host string, err error) error {
-	e := &event.SetupError{Kind: event.SetupUnreachable, Thing: "PostgreSQL at " + host, Err: err}
+	e := &diagnosis.Diagnosis{Kind: diagnosis.Unreachable, Thing: "PostgreSQL at " + host, Err: err}
 	var pg *pgconn.PgError
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError
@@ -81,25 +81,25 @@ func hostError(url string, config *pgx.ConnConfig, host string, err error) error
 	case errors.As(err, &pg):
 		serverRefusal(e, url, config, pg)
 	case isOtherProtocol(err):
-		e.Kind, e.Reason, e.Fix = event.SetupUsage, "the server is not PostgreSQL", "correct the host and port in database.url"
+		e.Kind, e.Reason, e.Fix = diagnosis.Usage, "the server is not PostgreSQL", diagnosis.Say("correct the host and port in database.url")
 	case refusedTLS(err) && requiresTLS(config):
-		e.Kind, e.Reason = event.SetupUsage, "the server does not support TLS, which database.url requires"
-		e.Fix = "set ssl = on in the server's postgresql.conf\nor set sslmode=disable in database.url if the network is trusted"
+		e.Kind, e.Reason = diagnosis.Usage, "the server does not support TLS, which database.url requires"
+		e.Fix = diagnosis.Say("set ssl = on in the server's postgresql.conf\nor set sslmode=disable in database.url if the network is trusted")
 	case errors.As(err, &unknown), errors.As(err, &name), errors.As(err, &invalid), errors.As(err, &alert):
-		e.Kind, e.Reason = event.SetupUsage, "TLS: "+tlsReason(err)
-		e.Fix = "set sslrootcert=FILE in database.url to the server's CA, and use the host name in its certificate"
+		e.Kind, e.Reason = diagnosis.Usage, "TLS: "+tlsReason(err)
+		e.Fix = diagnosis.Say("set sslrootcert=FILE in database.url to the server's CA, and use the host name in its certificate")
 	case errors.As(err, &dns):
-		e.Reason, e.Fix = fmt.Sprintf("cannot resolve host %q", dns.Name), "check the host in database.url"
+		e.Reason, e.Fix = fmt.Sprintf("cannot resolve host %q", dns.Name), diagnosis.Say("check the host in database.url")
 	case errors.Is(err, context.Canceled):
 		return err
 	case isClosed(err):
 		e.Reason = "closed the connection during the login"
-		e.Fix = "see the log of the server, and of any proxy in front of it\ncheck the host and port in database.url"
+		e.Fix = diagnosis.Say("see the log of the server, and of any proxy in front of it\ncheck the host and port in database.url")
 	case isSilent(err):
 		e.Reason = "accepted the connection but sent no PostgreSQL handshake"
-		e.Fix = "check that the host and port in database.url belong to a PostgreSQL server"
+		e.Fix = diagnosis.Say("check that the host and port in database.url belong to a PostgreSQL server")
 	default:
-		e.Reason, e.Fix = "is unreachable: "+dialReason(err), "check that the server is running\ncheck the host and port in database.url"
+		e.Reason, e.Fix = "is unreachable: "+dialReason(err), diagnosis.Say("check that the server is running\ncheck the host and port in database.url")
 	}
 	return e
 }
@@ -135,12 +135,12 @@ func isSilent(err error) bool {
 	return errors.As(err, &network) && network.Timeout() || errors.Is(err, context.DeadlineExceeded)
 }
 
-// onlyReplica keeps the kind SetupUnreachable, which the relay waits out, because this is normal during a failover.
-func onlyReplica(e *event.SetupError) {
-	e.Reason, e.Fix = "only a read-only replica is reachable", "wait for the failover to finish\nor point database.url at the primary"
+// onlyReplica keeps the kind Unreachable, which the relay waits out, because this is normal during a failover.
+func onlyReplica(e *diagnosis.Diagnosis) {
+	e.Reason, e.Fix = "only a read-only replica is reachable", diagnosis.Say("wait for the failover to finish\nor point database.url at the primary")
 }
 
-func serverRefusal(e *event.SetupError, url string, config *pgx.ConnConfig, pg *pgconn.PgError) {
+func serverRefusal(e *diagnosis.Diagnosis, url string, config *pgx.ConnConfig, pg *pgconn.PgError) {
 	if translated := withServerCode(pg); translated != pg {
 		pg, e.Err = translated, translated // Callers go by the code, as when they wait for a rotated password.
 	} else if poolerRefusal(e, pg.Message) {
@@ -148,35 +148,34 @@ func serverRefusal(e *event.SetupError, url string, config *pgx.ConnConfig, pg *
 	}
 	switch pg.Code {
 	case "28P01": // invalid_password
-		e.Kind, e.Reason = event.SetupPermission, fmt.Sprintf("user %q was denied access: wrong user or password", config.User)
-		e.Fix = dburl.LoginFix(url)
+		e.Kind, e.Reason = diagnosis.Permission, fmt.Sprintf("user %q was denied access: wrong user or password", config.User)
+		e.Fix = diagnosis.Say(dburl.LoginFix(url))
 		if config.Password == "" {
 			e.Reason = fmt.Sprintf("user %q was denied access: no password was given", config.User)
-			e.Fix = "set POSTRIDER_DATABASE_PASSWORD"
+			e.Fix = diagnosis.Say("set POSTRIDER_DATABASE_PASSWORD")
 		}
 	case "28000": // invalid_authorization_specification
-		e.Kind, e.Reason = event.SetupPermission, pg.Message
-		e.Fix = "add the user to the server's pg_hba.conf\nor correct the user in database.url"
+		e.Kind, e.Reason = diagnosis.Permission, pg.Message
+		e.Fix = diagnosis.Say("add the user to the server's pg_hba.conf\nor correct the user in database.url")
 		if pg.Routine == "InitializeSessionUserId" { // pg_hba.conf has let the user in, but the role is missing or has NOLOGIN.
-			e.Fix = fmt.Sprintf("correct the user in database.url\nor create the role: CREATE ROLE %[1]s LOGIN\nor, if it exists, let it log in: ALTER ROLE %[1]s LOGIN",
-				outbox.Postgres.QuoteIdent(config.User))
+			e.Fix = diagnosis.Say("correct the user in database.url\nor create the role: ").SQL("CREATE ROLE " + outbox.Postgres.QuoteIdent(config.User) + " LOGIN").Say("\nor, if it exists, let it log in: ").SQL("ALTER ROLE " + outbox.Postgres.QuoteIdent(config.User) + " LOGIN")
 		} else if strings.HasSuffix(pg.Message, "client certificate") || strings.HasPrefix(pg.Message, "certificate authentication") {
-			e.Fix = "set sslcert and sslkey in database.url to a certificate for this user from a CA that the server trusts"
+			e.Fix = diagnosis.Say("set sslcert and sslkey in database.url to a certificate for this user from a CA that the server trusts")
 		}
 	case "42501": // insufficient_privilege
-		e.Reason, e.Fix = pg.Message, fmt.Sprintf("GRANT CONNECT ON DATABASE %s TO %s", outbox.Postgres.QuoteIdent(config.Database), outbox.Postgres.QuoteIdent(config.User))
+		e.Reason, e.Fix = pg.Message, diagnosis.SQL(fmt.Sprintf("GRANT CONNECT ON DATABASE %s TO %s", outbox.Postgres.QuoteIdent(config.Database), outbox.Postgres.QuoteIdent(config.User)))
 	case "3D000": // invalid_catalog_name
-		e.Kind, e.Reason, e.Fix = event.SetupNotFound, pg.Message, "correct the database name in database.url\nor create the database"
+		e.Kind, e.Reason, e.Fix = diagnosis.NotFound, pg.Message, diagnosis.Say("correct the database name in database.url\nor create the database")
 	case "42704", "22023": // undefined_object, invalid_parameter_value: pgx sends unknown URL parameters as settings.
-		e.Kind, e.Reason, e.Fix = event.SetupUsage, pg.Message, "correct or remove the query parameter in database.url"
+		e.Kind, e.Reason, e.Fix = diagnosis.Usage, pg.Message, diagnosis.Say("correct or remove the query parameter in database.url")
 	case "0A000": // feature_not_supported: a replica refuses default_transaction_isolation = serializable.
 		onlyReplica(e)
 	case "53300": // too_many_connections
-		e.Reason, e.Fix = pg.Message, "raise max_connections (the relay needs up to 7 connections)\nor close idle sessions"
+		e.Reason, e.Fix = pg.Message, diagnosis.Say("raise max_connections (the relay needs up to 7 connections)\nor close idle sessions")
 	case "57P03": // cannot_connect_now
-		e.Reason, e.Fix = pg.Message, "wait until the server has started"
+		e.Reason, e.Fix = pg.Message, diagnosis.Say("wait until the server has started")
 	default:
-		e.Reason, e.Fix = fmt.Sprintf("%s (SQLSTATE %s)", pg.Message, pg.Code), "see the server's log"
+		e.Reason, e.Fix = fmt.Sprintf("%s (SQLSTATE %s)", pg.Message, pg.Code), diagnosis.Say("see the server's log")
 	}
 }
 

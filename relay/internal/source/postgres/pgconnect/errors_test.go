@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -16,8 +17,8 @@ func TestExplain_WaitsOutAReplica(t *testing.T) {
 	t.Parallel()
 	config, err := newConfig(event.StoreOptions{URL: "postgres://app@db/shop"})
 	require.NoError(t, err)
-	setup := event.AsSetup(Explain("", config, &pgconn.PgError{Code: "0A000", Message: "cannot use serializable mode in a hot standby"}))
-	require.Equal(t, event.SetupUnreachable, setup.Kind)
+	setup := diagnosis.As(Explain("", config, &pgconn.PgError{Code: "0A000", Message: "cannot use serializable mode in a hot standby"}))
+	require.Equal(t, diagnosis.Unreachable, setup.Kind)
 	require.Contains(t, setup.Error(), "read-only replica")
 }
 
@@ -30,7 +31,7 @@ func TestExplain_GivesAPoolersLoginFailureTheServersCode(t *testing.T) {
 	require.ErrorAs(t, Explain("", config, &pgconn.PgError{Code: "08P01", Message: "SASL authentication failed"}), &pg)
 	require.Equal(t, "28P01", pg.Code)
 	busy := Explain("", config, &pgconn.PgError{Code: "08P01", Message: "no more connections allowed (max_client_conn)"})
-	require.Equal(t, event.SetupUnreachable, event.AsSetup(busy).Kind)
+	require.Equal(t, diagnosis.Unreachable, diagnosis.As(busy).Kind)
 }
 
 func TestExplain_NamesTheClientCertificateThatTheServerRefuses(t *testing.T) {
@@ -38,10 +39,10 @@ func TestExplain_NamesTheClientCertificateThatTheServerRefuses(t *testing.T) {
 	config, err := newConfig(event.StoreOptions{URL: "postgres://app@db/shop"})
 	require.NoError(t, err)
 	for _, message := range []string{"connection requires a valid client certificate", `certificate authentication failed for user "app"`} {
-		require.Contains(t, event.AsSetup(Explain("", config, &pgconn.PgError{Code: "28000", Message: message})).Fix, "sslcert and sslkey")
+		require.Contains(t, diagnosis.As(Explain("", config, &pgconn.PgError{Code: "28000", Message: message})).Fix.String(), "sslcert and sslkey")
 	}
 	other := &pgconn.PgError{Code: "28000", Message: `no pg_hba.conf entry for host "::1", user "app", database "certificates", no encryption`}
-	require.Contains(t, event.AsSetup(Explain("", config, other)).Fix, "pg_hba.conf")
+	require.Contains(t, diagnosis.As(Explain("", config, other)).Fix.String(), "pg_hba.conf")
 }
 
 // Whoever pasted an example with sslmode=require would stop checking the server's certificate.
@@ -67,10 +68,10 @@ func TestAFaultyTLSFileIsToldFromAFaultyConnectionString(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Setenv("PGSSLROOTCERT", c.variable)
 			_, err := newConfig(event.StoreOptions{URL: "postgres://app:hunter2@db/shop?" + c.query})
-			setup := event.AsSetup(err)
+			setup := diagnosis.As(err)
 			require.NotNil(t, setup)
 			require.Contains(t, setup.Reason, c.reason)
-			require.Contains(t, setup.Fix, c.fix)
+			require.Contains(t, setup.Fix.String(), c.fix)
 			require.NotContains(t, err.Error(), "hunter2")
 		})
 	}

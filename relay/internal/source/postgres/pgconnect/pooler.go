@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
 // poolModeParam is the parameter of database.url that overrides the guess whether a session lasts. It is not sent to the server.
@@ -23,8 +23,8 @@ func takePoolMode(config *pgx.ConnConfig) (string, error) {
 	mode := config.RuntimeParams[poolModeParam]
 	delete(config.RuntimeParams, poolModeParam)
 	if mode != "" && mode != sessionMode && mode != transactionMode {
-		return "", &event.SetupError{Kind: event.SetupUsage, Thing: "database.url", Reason: "pool_mode must be session or transaction",
-			Fix: "correct or remove that parameter"}
+		return "", diagnosis.Usage.New("database.url", "pool_mode must be session or transaction").
+			Say("correct or remove that parameter")
 	}
 	return mode, nil
 }
@@ -48,21 +48,21 @@ func withServerCode(pg *pgconn.PgError) *pgconn.PgError {
 }
 
 // poolerRefusal explains the errors of PgBouncer's that PostgreSQL has no counterpart of. It reports whether it did.
-func poolerRefusal(e *event.SetupError, message string) bool {
+func poolerRefusal(e *diagnosis.Diagnosis, message string) bool {
 	_, name, _ := strings.Cut(message, ": ")
 	name, _, _ = strings.Cut(name, "=")
 	switch {
 	case message == "SSL required":
-		e.Reason, e.Fix = "the pooler requires TLS", "set sslmode=require in database.url"
+		e.Reason, e.Fix = "the pooler requires TLS", diagnosis.Say("set sslmode=require in database.url")
 	case !strings.HasPrefix(message, "unsupported startup parameter"):
 		return false
 	case name == "search_path":
 		e.Reason = "the pooler does not accept a schema in database.url"
-		e.Fix = "remove currentSchema, schema or search_path from database.url, and set outbox.table: SCHEMA.TABLE\n" +
-			"or remove it, and set the role's default: ALTER ROLE USER SET search_path = SCHEMA"
+		e.Fix = diagnosis.Say("remove currentSchema, schema or search_path from database.url, and set outbox.table: SCHEMA.TABLE\n" +
+			"or remove it, and set the role's default: ").SQL("ALTER ROLE USER SET search_path = SCHEMA")
 	default:
-		e.Reason, e.Fix = "the pooler does not accept the parameter "+name, "remove "+name+" from database.url\nor connect directly to PostgreSQL"
+		e.Reason, e.Fix = "the pooler does not accept the parameter "+name, diagnosis.Say("remove "+name+" from database.url\nor connect directly to PostgreSQL")
 	}
-	e.Kind = event.SetupUsage
+	e.Kind = diagnosis.Usage
 	return true
 }

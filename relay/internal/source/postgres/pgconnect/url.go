@@ -11,7 +11,6 @@ import (
 
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/base/pgurl"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 )
 
@@ -22,16 +21,14 @@ func parseURL(raw string) (*pgx.ConnConfig, error) {
 		var err error
 		if text, _, err = dburl.Normalize(text); err != nil {
 			cause, remedy := diagnosis.Split(err)
-			return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "database.url", Reason: cause, Fix: remedy}
+			return nil, diagnosis.Usage.New("database.url", cause).Then(remedy)
 		}
 	}
 	isURL := strings.HasPrefix(text, "postgres://") || strings.HasPrefix(text, "postgresql://")
 	if isURL && !unambiguous(text) {
-		return nil, &event.SetupError{
-			Kind: event.SetupUsage, Thing: "database.url",
-			Reason: "is not a valid URL: special characters in the user or password must be percent-encoded",
-			Fix:    "write % as %25, @ as %40, / as %2F, # as %23, ? as %3F, : as %3A, > as %3E and so on",
-		}
+		return nil, diagnosis.Usage.New("database.url",
+			"is not a valid URL: special characters in the user or password must be percent-encoded").
+			Say("write % as %25, @ as %40, / as %2F, # as %23, ? as %3F, : as %3A, > as %3E and so on")
 	}
 	return parseFiles(raw, pgurl.Escape(text))
 }
@@ -41,10 +38,8 @@ var plainPath = regexp.MustCompile(`^(?:[A-Za-z]:)?[\pL\w./\\~][\pL\w./\\~ -]{0,
 
 // parseError explains an error of pgx.ParseConfig without its values, except for the path of a CA file.
 func parseError(err error) error {
-	e := &event.SetupError{
-		Kind: event.SetupUsage, Thing: "database.url", Reason: "is not a valid PostgreSQL connection string",
-		Fix: "use postgres://user:password@host:5432/database?sslmode=verify-full, special characters percent-encoded",
-	}
+	e := diagnosis.Usage.New("database.url", "is not a valid PostgreSQL connection string").
+		Say("use postgres://user:password@host:5432/database?sslmode=verify-full, special characters percent-encoded")
 	cause := errors.Unwrap(err)
 	if cause == nil || !strings.Contains(err.Error(), "failed to configure TLS") || strings.HasPrefix(cause.Error(), "sslmode") {
 		return e
@@ -57,7 +52,7 @@ func parseError(err error) error {
 		}
 		e.Reason += ": " + file.Err.Error()
 	}
-	e.Fix = "check that the files in sslrootcert, sslcert and sslkey (or PGSSLROOTCERT, PGSSLCERT and PGSSLKEY) are readable and hold PEM"
+	e.Fix = diagnosis.Say("check that the files in sslrootcert, sslcert and sslkey (or PGSSLROOTCERT, PGSSLCERT and PGSSLKEY) are readable and hold PEM")
 	return e
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -23,7 +24,9 @@ func (p postgres) Counter(ctx context.Context, query db.Query, table, column str
 		return c, err
 	}
 	r, name := rows[0], rows[0][0].String
-	c.Raise = func(above int64) string { return fmt.Sprintf("SELECT setval(%s, %d)", p.Literal(name), above) }
+	c.Raise = func(above int64) diagnosis.Text {
+		return diagnosis.SQL(fmt.Sprintf("SELECT setval(%s, %d)", p.Literal(name), above))
+	}
 	switch {
 	case r[4].Valid:
 		c.Known, c.Reached = true, r.Int(4)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
@@ -143,8 +144,8 @@ func (postgres) LookupJoin(table, on string) string {
 
 func (postgres) KeyType() string { return `TEXT COLLATE "C"` }
 
-func (postgres) CreateIndex(_, _, table string, columns []string) string {
-	return "CREATE INDEX CONCURRENTLY ON " + table + " " + db.Tuple(columns)
+func (postgres) CreateIndex(_, _, table string, columns []string) diagnosis.Text {
+	return diagnosis.SQL("CREATE INDEX CONCURRENTLY ON " + table + " " + db.Tuple(columns))
 }
 
 func (p postgres) regclass(parts []string) string {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -29,7 +30,7 @@ const ourSlots = `FROM pg_replication_slots s WHERE database = current_database(
 
 const standbySettings = "sync_replication_slots = on, hot_standby_feedback = on, primary_slot_name, and dbname in primary_conninfo"
 
-func (p postgres) Failover(ctx context.Context, query db.Query, hosts []db.Standby, position bool) (problems []db.Problem, notes []string, err error) {
+func (p postgres) Failover(ctx context.Context, query db.Query, hosts []db.Standby, position bool) (problems diagnosis.List, notes []diagnosis.Text, err error) {
 	rows, err := query(ctx, primaryQuery)
 	if err != nil {
 		return nil, nil, err
@@ -39,27 +40,29 @@ func (p postgres) Failover(ctx context.Context, query db.Query, hosts []db.Stand
 	if synchronous+physical+awaited == "" && r.Int(7) == 0 && len(hosts) == 0 {
 		return nil, nil, nil
 	}
-	add := func(evidence, fix string) { problems = append(problems, db.Problem{Evidence: evidence, Fix: fix}) }
+	add := func(evidence string, fix diagnosis.Text) {
+		problems = append(problems, &diagnosis.Diagnosis{Reason: evidence, Fix: fix})
+	}
 	if synchronous == "" {
-		notes = append(notes, db.Asynchronous+"; to prevent that, set synchronous_standby_names")
+		notes = append(notes, diagnosis.Say(db.Asynchronous+"; to prevent that, set synchronous_standby_names"))
 	} else if commit == "off" || commit == "local" {
-		add("synchronous_commit is "+commit+", so commits do not wait for the synchronous standby", "for the relay and for every service that writes events, set synchronous_commit = on")
+		add("synchronous_commit is "+commit+", so commits do not wait for the synchronous standby", diagnosis.Say("for the relay and for every service that writes events, set synchronous_commit = on"))
 	}
 	if grant := r[8].String; synchronous != "" && grant != "" {
-		add("this user may not execute pg_logical_emit_message, so the relay cannot wait for the synchronous standby, and can publish events that it lacks", grant)
+		add("this user may not execute pg_logical_emit_message, so the relay cannot wait for the synchronous standby, and can publish events that it lacks", diagnosis.SQL(grant))
 	}
 	switch {
 	case !position:
 		return problems, notes, nil
 	case version < 170000:
 		add("before PostgreSQL 17 a standby has no copy of the replication slot, so a failover loses the log position",
-			"upgrade to PostgreSQL 17 or later\nor use relay.after_send: mark, which needs no slot\nor, after each failover, stop the relays and run postrider source resume")
+			diagnosis.Say("upgrade to PostgreSQL 17 or later\nor use relay.after_send: mark, which needs no slot\nor, after each failover, stop the relays and run ").Run("postrider source resume"))
 		return problems, notes, nil
 	case awaited == "":
 		add("synchronized_standby_slots is empty, so the relay can read past the standby and lose its position in a failover",
-			"list the physical slot of each standby that may be promoted: ALTER SYSTEM SET synchronized_standby_slots = "+p.Literal(cmp.Or(physical, "SLOT"))+"; SELECT pg_reload_conf()")
+			diagnosis.Say("list the physical slot of each standby that may be promoted: ").SQL("ALTER SYSTEM SET synchronized_standby_slots = "+p.Literal(cmp.Or(physical, "SLOT"))+"; SELECT pg_reload_conf()"))
 	case absent != "":
-		add("synchronized_standby_slots lists "+absent+", which no standby is using, so the relay cannot read the log", "start that standby\nor remove the slot from the setting")
+		add("synchronized_standby_slots lists "+absent+", which no standby is using, so the relay cannot read the log", diagnosis.Say("start that standby\nor remove the slot from the setting"))
 	}
 	slots, err := query(ctx, "SELECT slot_name::text, failover::text, synced::text "+ourSlots+" AND NOT temporary ORDER BY 1")
 	if err != nil {
@@ -73,7 +76,7 @@ func (p postgres) Failover(ctx context.Context, query db.Query, hosts []db.Stand
 		if slot[1].String == "true" {
 			copied = append(copied, slot[0].String)
 		} else {
-			add("slot "+slot[0].String+" is not a failover slot, so standbys do not copy it", "run a relay of this version, which converts it")
+			add("slot "+slot[0].String+" is not a failover slot, so standbys do not copy it", diagnosis.Say("run a relay of this version, which converts it"))
 		}
 	}
 	inspected := false
@@ -86,16 +89,16 @@ func (p postgres) Failover(ctx context.Context, query db.Query, hosts []db.Stand
 	switch {
 	case inspected:
 	case len(copied) > 0 && r.Int(6) == 0:
-		add("no standby reports a copy of slot "+copied[0], "on each standby that may be promoted, set "+standbySettings)
+		add("no standby reports a copy of slot "+copied[0], diagnosis.Say("on each standby that may be promoted, set "+standbySettings))
 	default:
-		notes = append(notes, "no standby was inspected; each needs "+standbySettings+", which doctor checks if database.url lists its host")
+		notes = append(notes, diagnosis.Say("no standby was inspected; each needs "+standbySettings+", which doctor checks if database.url lists its host"))
 		for _, slot := range inherited {
-			notes = append(notes, "this server was promoted, and a former primary that is now its standby still has its own slot "+slot+staleSlotEffect+
-				"; unless you already have, run this there: "+dropStaleSlot(slot))
+			notes = append(notes, diagnosis.Say("this server was promoted, and a former primary that is now its standby still has its own slot "+slot+staleSlotEffect+
+				"; unless you already have, run this there: ").SQL(dropStaleSlot(slot)))
 		}
 	}
 	if len(problems) == 0 && inspected {
-		notes = append(notes, "the log position would survive a failover")
+		notes = append(notes, diagnosis.Say("the log position would survive a failover"))
 	}
 	return problems, notes, nil
 }
@@ -107,7 +110,7 @@ func dropStaleSlot(slot string) string {
 	return "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '" + slot + "' AND NOT synced AND pg_is_in_recovery()"
 }
 
-func inspectStandby(ctx context.Context, s db.Standby, slots []string) (problems []db.Problem, standby bool, err error) {
+func inspectStandby(ctx context.Context, s db.Standby, slots []string) (problems diagnosis.List, standby bool, err error) {
 	rows, err := s.Query(ctx, `SELECT current_setting('sync_replication_slots'), current_setting('hot_standby_feedback'), current_setting('primary_slot_name'),
 		(SELECT string_agg(slot_name, ' ') `+ourSlots+` AND synced AND NOT temporary AND invalidation_reason IS NULL),
 		(SELECT string_agg(slot_name, ' ') `+ourSlots+` AND NOT synced) WHERE pg_is_in_recovery()`)
@@ -117,18 +120,18 @@ func inspectStandby(ctx context.Context, s db.Standby, slots []string) (problems
 	r := rows[0]
 	for i, name := range []string{"sync_replication_slots", "hot_standby_feedback"} {
 		if r[i].String != "on" {
-			problems = append(problems, db.Problem{Evidence: name + " is off on standby " + s.Host, Fix: "there: ALTER SYSTEM SET " + name + " = on; SELECT pg_reload_conf()"})
+			problems = append(problems, &diagnosis.Diagnosis{Reason: name + " is off on standby " + s.Host, Fix: diagnosis.Say("there: ").SQL("ALTER SYSTEM SET " + name + " = on; SELECT pg_reload_conf()")})
 		}
 	}
 	if r[2].String == "" {
-		problems = append(problems, db.Problem{Evidence: "primary_slot_name is empty on standby " + s.Host, Fix: "create a physical slot on the primary, and name it in that setting"})
+		problems = append(problems, &diagnosis.Diagnosis{Reason: "primary_slot_name is empty on standby " + s.Host, Fix: diagnosis.Say("create a physical slot on the primary, and name it in that setting")})
 	}
 	for _, slot := range slots {
 		if slices.Contains(strings.Fields(r[4].String), slot) {
-			problems = append(problems, db.Problem{Evidence: "standby " + s.Host + " still has slot " + slot + " from when it was the primary" + staleSlotEffect, Fix: "there: " + dropStaleSlot(slot)})
+			problems = append(problems, &diagnosis.Diagnosis{Reason: "standby " + s.Host + " still has slot " + slot + " from when it was the primary" + staleSlotEffect, Fix: diagnosis.Say("there: ").SQL(dropStaleSlot(slot))})
 		} else if len(problems) == 0 && !slices.Contains(strings.Fields(r[3].String), slot) {
-			problems = append(problems, db.Problem{Evidence: "standby " + s.Host + " has no usable copy of slot " + slot + " yet",
-				Fix: "keep a relay running, and check again in a minute\nif it stays so, add dbname to the standby's primary_conninfo, and see its log"})
+			problems = append(problems, &diagnosis.Diagnosis{Reason: "standby " + s.Host + " has no usable copy of slot " + slot + " yet",
+				Fix: diagnosis.Say("keep a relay running, and check again in a minute\nif it stays so, add dbname to the standby's primary_conninfo, and see its log")})
 		}
 	}
 	return problems, true, nil

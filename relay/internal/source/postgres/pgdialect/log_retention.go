@@ -3,6 +3,7 @@ package pgdialect
 import (
 	"context"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -24,7 +25,7 @@ const patroniSpares = `SELECT bool_and(config->'slots'->slot IS NOT NULL OR EXIS
 	FROM (SELECT pg_read_file('patroni.dynamic.json', 0, 1048576, true)::jsonb) f(config),
 		unnest(coalesce((SELECT array_agg(slot_name::text) ` + ourSlots + ` AND NOT temporary), '{""}')) slot WHERE config IS NOT NULL`
 
-func (postgres) LogRetention(ctx context.Context, query db.Query) (problems []db.Problem, notes []string, err error) {
+func (postgres) LogRetention(ctx context.Context, query db.Query) (problems diagnosis.List, notes []diagnosis.Text, err error) {
 	rows, err := query(ctx, `SELECT current_setting('max_slot_wal_keep_size'), `+PatroniEntry+`,
 		has_function_privilege('pg_read_file(text, bigint, bigint, boolean)', 'execute')::text, current_setting('server_version_num')`)
 	if err != nil {
@@ -32,7 +33,7 @@ func (postgres) LogRetention(ctx context.Context, query db.Query) (problems []db
 	}
 	limit, entry, readable, failoverSlots := rows[0][0].String, rows[0][1].String, rows[0][2].String == "true", rows[0].Int(3) >= 170000
 	if limit != "-1" {
-		notes = append(notes, "max_slot_wal_keep_size is "+limit+": the log position is lost if the relay falls further behind")
+		notes = append(notes, diagnosis.Say("max_slot_wal_keep_size is "+limit+": the log position is lost if the relay falls further behind"))
 	}
 	if entry == "" {
 		return nil, notes, nil
@@ -47,11 +48,11 @@ func (postgres) LogRetention(ctx context.Context, query db.Query) (problems []db
 	switch {
 	case spared == "true":
 	case failoverSlots:
-		notes = append(notes, "Patroni manages this server; 4.1 keeps the relay's failover slot, but an older release may drop it at a restart; "+PatroniFix+entry)
+		notes = append(notes, diagnosis.Say("Patroni manages this server; 4.1 keeps the relay's failover slot, but an older release may drop it at a restart; "+PatroniFix+entry))
 	case spared == "false":
-		problems = append(problems, db.Problem{Evidence: PatroniRisk, Fix: PatroniFix + entry})
+		problems = append(problems, &diagnosis.Diagnosis{Reason: PatroniRisk, Fix: diagnosis.Say(PatroniFix + entry)})
 	default:
-		notes = append(notes, PatroniRisk+"; unless you already have, "+PatroniFix+entry)
+		notes = append(notes, diagnosis.Say(PatroniRisk+"; unless you already have, "+PatroniFix+entry))
 	}
 	return problems, notes, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -14,9 +15,9 @@ type Slot struct {
 }
 
 // Problem describes the slot for an operator.
-func (s Slot) Problem() db.Problem {
-	return db.Problem{Evidence: fmt.Sprintf("replication slot %s retains %d MiB of WAL, and its outbox table was dropped", s.Name, s.RetainedBytes>>20),
-		Fix: "drop it, before it fills the disk: SELECT pg_drop_replication_slot('" + s.Name + "')"}
+func (s Slot) Problem() *diagnosis.Diagnosis {
+	return &diagnosis.Diagnosis{Reason: fmt.Sprintf("replication slot %s retains %d MiB of WAL, and its outbox table was dropped", s.Name, s.RetainedBytes>>20),
+		Fix: diagnosis.Say("drop it, before it fills the disk: ").SQL("SELECT pg_drop_replication_slot('" + s.Name + "')")}
 }
 
 // retainedBytes is a column for pg_replication_slots.
@@ -35,7 +36,7 @@ func AbandonedSlots(ctx context.Context, query db.Query) (slots []Slot, err erro
 }
 
 // UnlimitedSlots returns nil if PostgreSQL limits the WAL that a slot retains.
-func UnlimitedSlots(ctx context.Context, query db.Query) (*db.Problem, error) {
+func UnlimitedSlots(ctx context.Context, query db.Query) (*diagnosis.Diagnosis, error) {
 	if unlimited, err := query(ctx, "SELECT 1 WHERE current_setting('max_slot_wal_keep_size') = '-1'"); len(unlimited) == 0 {
 		return nil, err
 	}
@@ -45,10 +46,10 @@ func UnlimitedSlots(ctx context.Context, query db.Query) (*db.Problem, error) {
 	for _, slot := range slots {
 		gigabytes = max(gigabytes, slot.Int(0))
 	}
-	return &db.Problem{
-		Evidence: "max_slot_wal_keep_size is unlimited, so while the relays or Kafka are down, the slot of log-only mode retains WAL until the disk is full",
-		Fix: "choose a limit below the free disk space and above the WAL of your longest outage; any slot that exceeds it is lost, even a standby's\n" +
+	return &diagnosis.Diagnosis{
+		Reason: "max_slot_wal_keep_size is unlimited, so while the relays or Kafka are down, the slot of log-only mode retains WAL until the disk is full",
+		Fix: diagnosis.Say("choose a limit below the free disk space and above the WAL of your longest outage; any slot that exceeds it is lost, even a standby's\n" +
 			"a relay that has lost its slot stops until you resume it from the table, and unpublished events whose rows were deleted are gone\n" +
-			fmt.Sprintf("set it in a managed service's parameters, or as a superuser: ALTER SYSTEM SET max_slot_wal_keep_size = '%dGB'\n", gigabytes) +
-			"SELECT pg_reload_conf()"}, nil
+			"set it in a managed service's parameters, or as a superuser: ").SQL(fmt.Sprintf("ALTER SYSTEM SET max_slot_wal_keep_size = '%dGB'", gigabytes)).Say("\n").
+			SQL("SELECT pg_reload_conf()")}, nil
 }

@@ -15,7 +15,7 @@ type Access struct {
 	Config  *pgx.ConnConfig
 	Charset *Charset
 	Pooled  bool // the connection goes through a pooler
-	// Explain turns a failure to connect into a *event.SetupError.
+	// Explain turns a failure to connect into a Diagnosis.
 	Explain func(context.Context, error) error
 	// Describe checks a table's columns. Unlike the store, it needs no ordered id, status or write privilege.
 	Describe func(context.Context, *pgx.Conn, event.Table) (*Table, error)

@@ -7,30 +7,30 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 )
 
-func setupError(kind event.SetupKind, reason, fix string) error {
-	return &event.SetupError{Kind: kind, Thing: "relay.source: tail", Reason: reason, Fix: fix}
+func setupError(kind diagnosis.Kind, reason string, fix diagnosis.Text) error {
+	return kind.New("relay.source: tail", reason).Then(fix)
 }
 
 // combine merges setup errors, so that an operator can fix them all in one go. Any other error takes precedence.
 func combine(errs ...error) error {
 	var all error
 	for _, err := range errs {
-		switch first, next := event.AsSetup(all), event.AsSetup(err); {
+		switch first, next := diagnosis.As(all), diagnosis.As(err); {
 		case err == nil:
 		case next == nil:
 			return err
 		case first == nil:
 			all = err
 		default:
-			all = setupError(first.Kind, first.Reason+"; "+next.Reason, first.Fix+"\n"+next.Fix)
+			all = setupError(first.Kind, first.Reason+"; "+next.Reason, first.Fix.Say("\n").Then(next.Fix))
 		}
 	}
 	return all
@@ -55,17 +55,17 @@ func (l *walLog) inspect(ctx context.Context) (t *pgtable.Table, s *state, err e
 func (s *state) checkServer() error {
 	var errs []error
 	if s.walLevel != "logical" {
-		errs = append(errs, setupError(event.SetupUsage, "wal_level is "+s.walLevel+" (restart PostgreSQL after changing it)",
-			"ALTER SYSTEM SET wal_level = logical"))
+		errs = append(errs, setupError(diagnosis.Usage, "wal_level is "+s.walLevel+" (restart PostgreSQL after changing it)",
+			diagnosis.SQL("ALTER SYSTEM SET wal_level = logical")))
 	}
 	if !s.canReplicate {
-		errs = append(errs, setupError(event.SetupPermission, "user "+s.user+" lacks the REPLICATION attribute (it allows reading every table's changes)",
-			"ALTER ROLE "+s.user+" REPLICATION"))
+		errs = append(errs, setupError(diagnosis.Permission, "user "+s.user+" lacks the REPLICATION attribute (it allows reading every table's changes)",
+			diagnosis.SQL("ALTER ROLE "+s.user+" REPLICATION")))
 	}
 	if s.anyStandby {
-		errs = append(errs, setupError(event.SetupUsage,
+		errs = append(errs, setupError(diagnosis.Usage,
 			"synchronous_standby_names contains *, so the relay would count as a standby and commits could wait for it",
-			"replace * with the standbys' exact names, since commits hang while none matches; to list them: SELECT application_name, sync_state FROM pg_stat_replication"))
+			diagnosis.Say("replace * with the standbys' exact names, since commits hang while none matches; to list them: ").SQL("SELECT application_name, sync_state FROM pg_stat_replication")))
 	}
 	return combine(errs...)
 }
@@ -73,8 +73,8 @@ func (s *state) checkServer() error {
 // checkStreaming is checkServer for an outbox that has started. Some failover managers set the wildcard for a moment.
 func (s *state) checkStreaming() error {
 	err := s.checkServer()
-	if setup := event.AsSetup(err); setup != nil && s.anyStandby {
-		setup.Kind = event.SetupUnreachable
+	if setup := diagnosis.As(err); setup != nil && s.anyStandby {
+		setup.Kind = diagnosis.Unreachable
 	}
 	return err
 }
@@ -83,11 +83,11 @@ func (s *state) checkStreaming() error {
 func (s *state) checkComplete() error {
 	switch {
 	case s.unlogged != "":
-		return setupError(event.SetupUsage, "table "+s.unlogged+" is unlogged, so its rows are not in the WAL (changing that rewrites it and blocks writers)",
-			"ALTER TABLE "+s.unlogged+" SET LOGGED")
+		return setupError(diagnosis.Usage, "table "+s.unlogged+" is unlogged, so its rows are not in the WAL (changing that rewrites it and blocks writers)",
+			diagnosis.SQL("ALTER TABLE "+s.unlogged+" SET LOGGED"))
 	case s.unpublished != "":
-		return setupError(event.SetupUsage, "table "+s.unpublished+" is an inheritance child or foreign partition, whose rows are not published",
-			"use declarative partitioning with local partitions\nor set relay.source: poll")
+		return setupError(diagnosis.Usage, "table "+s.unpublished+" is an inheritance child or foreign partition, whose rows are not published",
+			diagnosis.Say("use declarative partitioning with local partitions\nor set relay.source: poll"))
 	}
 	return nil
 }
@@ -108,8 +108,8 @@ func (l *walLog) checkColumns(ctx context.Context, t *pgtable.Table) error {
 	case err != nil:
 		return fmt.Errorf("inspect table %s: %w", t.Name, err)
 	}
-	return setupError(event.SetupUsage, fmt.Sprintf("column %q %s and cannot be read from the WAL", name, problem),
-		"map another column in outbox.columns\nor set relay.after_send: mark")
+	return setupError(diagnosis.Usage, fmt.Sprintf("column %q %s and cannot be read from the WAL", name, problem),
+		diagnosis.Say("map another column in outbox.columns\nor set relay.after_send: mark"))
 }
 
 // Check implements cdc.Log.
@@ -142,7 +142,7 @@ func (l *walLog) checkWithoutTable(ctx context.Context, schema string) error {
 	if err = s.checkServer(); !s.publicationExists {
 		parts, _ := outbox.SplitTable(l.options.Table.Name) // The catalog has accepted the name.
 		table := quote(schema) + "." + quote(parts[len(parts)-1])
-		err = combine(err, setupError(event.SetupPermission, "table "+table+" is not published", l.createPublication(table)))
+		err = combine(err, setupError(diagnosis.Permission, "table "+table+" is not published", diagnosis.SQL(l.createPublication(table))))
 	}
 	return err
 }
@@ -167,16 +167,16 @@ func (l *walLog) preparePublication(ctx context.Context, t *pgtable.Table, s *st
 	switch {
 	case !s.publicationExists:
 	case !s.publicationUsable:
-		return combine(s.checkServer(), setupError(event.SetupUsage,
+		return combine(s.checkServer(), setupError(diagnosis.Usage,
 			fmt.Sprintf("publication %s must list table %s and publish all of its inserts", l.name, t.Name),
-			"if another outbox or subscriber uses it, choose another outbox.name\n"+
-				"otherwise recreate it, which invalidates a stored log position: DROP PUBLICATION "+l.name+"; "+statement))
+			diagnosis.Say("if another outbox or subscriber uses it, choose another outbox.name\n"+
+				"otherwise recreate it, which invalidates a stored log position: ").SQL("DROP PUBLICATION "+l.name+"; "+statement)))
 	case s.publication == "":
 		statement = fmt.Sprintf("ALTER PUBLICATION %s ADD TABLE ONLY %s", l.name, t.Name)
 	default:
 		return s.checkServer()
 	}
-	denied := setupError(event.SetupPermission, fmt.Sprintf("table %s is not published, and user %s may not publish it", t.Name, t.User), statement)
+	denied := setupError(diagnosis.Permission, fmt.Sprintf("table %s is not published, and user %s may not publish it", t.Name, t.User), diagnosis.SQL(statement))
 	if unready := s.checkServer(); unready != nil || dryRun {
 		var allowed bool
 		err := l.query(ctx, "SELECT pg_has_role(relowner, 'usage') AND has_database_privilege(current_database(), 'create') FROM pg_class WHERE oid = $1",
@@ -221,8 +221,8 @@ func (l *walLog) checkLimit(ctx context.Context, setting, view string) error {
 	if err := l.query(ctx, "SELECT current_setting($1)::int, count(*) FROM "+view, []any{setting}, &limit, &used); err != nil || used < limit {
 		return err
 	}
-	return setupError(event.SetupUsage, fmt.Sprintf("%s is %d and none is free (raise it on the standbys first, or they stop; it needs a restart)", setting, limit),
-		fmt.Sprintf("ALTER SYSTEM SET %s = %d", setting, limit+10))
+	return setupError(diagnosis.Usage, fmt.Sprintf("%s is %d and none is free (raise it on the standbys first, or they stop; it needs a restart)", setting, limit),
+		diagnosis.SQL(fmt.Sprintf("ALTER SYSTEM SET %s = %d", setting, limit+10)))
 }
 
 // explainLimits replaces an error with the exhausted limit that caused it, if there is one.
@@ -234,7 +234,7 @@ func (l *walLog) explainLimits(ctx context.Context, err error) error {
 	case codeLimitExceeded, codePrerequisite:
 		limit = l.checkLimit(ctx, "max_replication_slots", "pg_replication_slots")
 	}
-	if event.AsSetup(limit) != nil {
+	if diagnosis.As(limit) != nil {
 		return limit
 	}
 	return err

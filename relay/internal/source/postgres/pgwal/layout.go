@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
 )
@@ -100,14 +100,14 @@ const anyFile = "......"
 // the stored one. The gap's At is the layout that it was found in.
 func (l *walLog) checkLayout(ctx context.Context, s *state, stored string) (string, error) {
 	now, err := l.layout(ctx, s.tableOID)
-	incomplete := event.AsSetup(s.checkComplete())
+	incomplete := diagnosis.As(s.checkComplete())
 	if err != nil || incomplete == nil && now.String() == stored {
 		return stored, err
 	}
 	var reasons []string
 	gap := &cdc.Gap{At: now.String()}
 	if incomplete != nil { // correcting the table does not bring the missed inserts back
-		reasons, gap.Fix = append(reasons, incomplete.Reason), "unless that has been corrected: "+incomplete.Fix
+		reasons, gap.Fix = append(reasons, incomplete.Reason), diagnosis.Say("unless that has been corrected: ").Then(incomplete.Fix).String()
 	}
 	before, _ := url.ParseQuery(stored) // whatever is missing counts as changed
 	changedBack := before.Get("table") == now.name && before.Get("owner") == now.owner && before.Get("version") != now.version
@@ -137,7 +137,7 @@ func (l *walLog) checkLayout(ctx context.Context, s *state, stored string) (stri
 		}
 	}
 	if changedBack && len(reasons) == 1 {
-		gap.Fix = "if only the owner changed, no event was missed, and it is enough to stop all relays and run: postrider source resume"
+		gap.Fix = diagnosis.Say("if only the owner changed, no event was missed, and it is enough to stop all relays and run: ").Run("postrider source resume").String()
 	}
 	if gap.Reason = strings.Join(reasons, "; "); gap.Reason != "" {
 		return "", gap

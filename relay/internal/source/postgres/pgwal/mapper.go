@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
@@ -103,9 +104,9 @@ func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) 
 		return ""
 	}})
 	if err != nil {
-		if setup := event.AsSetup(err); setup != nil {
+		if setup := diagnosis.As(err); setup != nil {
 			setup.Reason += " at this point in the WAL"
-			setup.Fix = `in outbox.columns, write a renamed column as "new|old", and an added or dropped one as "name?"`
+			setup.Fix = diagnosis.Say(`in outbox.columns, write a renamed column as "new|old", and an added or dropped one as "name?"`)
 		}
 		return nil, err
 	}

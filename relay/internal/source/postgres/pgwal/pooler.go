@@ -7,11 +7,11 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
-var errNoReplication = setupError(event.SetupUsage, "the connection goes through a pooler that does not pass replication connections on",
-	"point database.url directly at PostgreSQL\nor set relay.source: poll")
+var errNoReplication = setupError(diagnosis.Usage, "the connection goes through a pooler that does not pass replication connections on",
+	diagnosis.Say("point database.url directly at PostgreSQL\nor set relay.source: poll"))
 
 // refusesReplication recognizes a pooler that rejects the replication parameter, or ignores it.
 func refusesReplication(err error) bool {

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/tests/testdb"
@@ -178,13 +179,13 @@ func (r *rig) failure(s cdc.Stream) (err error) {
 // fix runs the statements that an error recommends.
 func (r *rig) fix(err error, reasons ...string) {
 	r.Helper()
-	setup := event.AsSetup(err)
+	setup := diagnosis.As(err)
 	require.NotNil(r, setup, "%v", err)
 	for _, reason := range reasons {
 		require.Contains(r, setup.Reason, reason)
 	}
-	statements := regexp.MustCompile(`(?m)(?:^|: )([A-Z]{4,} .*)`).FindAllStringSubmatch(setup.Fix, -1)
-	require.NotEmpty(r, statements, setup.Fix)
+	statements := regexp.MustCompile(`(?m)(?:^|: )([A-Z]{4,} .*)`).FindAllStringSubmatch(setup.Fix.String(), -1)
+	require.NotEmpty(r, statements, setup.Fix.String())
 	for _, m := range statements {
 		r.exec(m[1])
 	}

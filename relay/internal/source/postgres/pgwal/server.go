@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
 )
@@ -79,8 +79,8 @@ var walPositionFunction = regexp.MustCompile(`pg_current_wal_\w+`)
 // explainRevoked stops the retries if a function that no stream can do without is revoked.
 func explainRevoked(err error) error {
 	if name := walPositionFunction.FindString(err.Error()); name != "" && db.SQLState(err) == codePrivilege {
-		return setupError(event.SetupPermission, "the user may not execute "+name+"()",
-			"grant it EXECUTE on pg_current_wal_flush_lsn() and pg_current_wal_insert_lsn()\nor set relay.source: poll")
+		return setupError(diagnosis.Permission, "the user may not execute "+name+"()",
+			diagnosis.Say("grant it EXECUTE on pg_current_wal_flush_lsn() and pg_current_wal_insert_lsn()\nor set relay.source: poll"))
 	}
 	return err
 }

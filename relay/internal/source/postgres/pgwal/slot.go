@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -84,9 +85,9 @@ func (s *state) checkSlotOwner() error {
 	if !s.slotExists || s.otherTable == "" {
 		return nil
 	}
-	return setupError(event.SetupConflict,
+	return setupError(diagnosis.Conflict,
 		fmt.Sprintf("replication slot %s serves table %s", s.slot, s.otherTable),
-		fmt.Sprintf("choose another outbox.name\nor, if that outbox is retired and its unpublished events may be lost: ALTER PUBLICATION %s DROP TABLE %s", s.slot, s.otherTable))
+		diagnosis.Say("choose another outbox.name\nor, if that outbox is retired and its unpublished events may be lost: ").SQL("ALTER PUBLICATION "+s.slot+" DROP TABLE "+s.otherTable))
 }
 
 // Drop keeps the publication: it retains nothing, and the relay may lack the privilege to create it again.
@@ -116,7 +117,7 @@ func (l *walLog) displacing(ctx context.Context, use func() error) error {
 		terminate := fmt.Sprintf("SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = '%s'", l.name)
 		if err := l.exec(ctx, terminate); db.SQLState(err) == codePrivilege {
 			// Worth waiting for: the server times a dead holder out.
-			return setupError(event.SetupUnreachable, "replication slot "+l.name+" is held by another user's session", terminate)
+			return setupError(diagnosis.Unreachable, "replication slot "+l.name+" is held by another user's session", diagnosis.SQL(terminate))
 		} else if err != nil {
 			return err
 		}

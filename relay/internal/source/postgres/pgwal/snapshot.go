@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgtable"
@@ -55,11 +56,11 @@ func (l *walLog) checkSnapshot(ctx context.Context, t *pgtable.Table) error {
 	var allowed bool
 	err := l.query(ctx, "SELECT has_table_privilege($1::oid, 'SELECT')", []any{t.OID}, &allowed)
 	if err == nil && !allowed {
-		err = setupError(event.SetupPermission, "user "+t.User+" lacks the SELECT privilege for the snapshot", "GRANT SELECT ON "+t.Name+" TO "+t.User)
+		err = setupError(diagnosis.Permission, "user "+t.User+" lacks the SELECT privilege for the snapshot", diagnosis.SQL("GRANT SELECT ON "+t.Name+" TO "+t.User))
 	}
 	if t.RowSecurity {
-		return combine(err, setupError(event.SetupPermission, "row security could hide rows from the snapshot",
-			"if only Postrider logs in as this user, exempt it from row security on all tables: ALTER ROLE "+t.User+" BYPASSRLS"))
+		return combine(err, setupError(diagnosis.Permission, "row security could hide rows from the snapshot",
+			diagnosis.Say("if only Postrider logs in as this user, exempt it from row security on all tables: ").SQL("ALTER ROLE "+t.User+" BYPASSRLS")))
 	}
 	return err
 }

@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgconnect"
@@ -104,7 +104,7 @@ func (l *walLog) readState(ctx context.Context, s *state, table *string) (*state
 }
 
 func lost(p position, format string, args ...any) error {
-	return fmt.Errorf("%w: %s; events committed after LSN %s may be missing", cdc.ErrPositionLost, fmt.Sprintf(format, args...), p.lsn)
+	return fmt.Errorf("%w: %w; events committed after LSN %s may be missing", cdc.ErrPositionLost, fmt.Errorf(format, args...), p.lsn)
 }
 
 // checkOrigin verifies that the slot still yields the changes that p belongs to.
@@ -119,11 +119,12 @@ func (s *state) checkOrigin(p position) error {
 	case s.flushed < p.lsn:
 		return lost(p, "the server's WAL ends at %s, as after a restore", s.flushed)
 	case s.tableOID == 0:
-		return &event.SetupError{Kind: event.SetupNotFound, Thing: "table " + s.table, Reason: "was renamed or dropped",
-			Fix: sqlstore.FixRenamed, Err: &db.MissingError{}}
+		return diagnosis.NotFound.New("table "+s.table, "was renamed or dropped").Wrap(&db.MissingError{}).
+			Then(sqlstore.FixRenamed)
 	case s.publication != p.publication && s.otherTable != "":
-		return lost(p, "the slot follows table %[1]s, and %[2]s is now another table or a view. A reset would skip the unpublished events of %[1]s: "+
-			"to publish them, set outbox.table to it, then run postrider lanes reset and postrider run --until-drained", s.otherTable, s.table)
+		return lost(p, "%w", &diagnosis.Diagnosis{Lead: ": ",
+			Reason: fmt.Sprintf("the slot follows table %[1]s, and %[2]s is now another table or a view. A reset would skip the unpublished events of %[1]s", s.otherTable, s.table),
+			Fix:    diagnosis.Say("to publish them, set outbox.table to it, then run ").Run("postrider lanes reset").Say(" and ").Run("postrider run --until-drained")})
 	case s.publication != p.publication:
 		return lost(p, "table %s was recreated, or publication %s was altered or dropped after the slot was created", s.table, s.slot)
 	}

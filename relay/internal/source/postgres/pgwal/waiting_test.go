@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 )
 
@@ -34,7 +34,7 @@ func TestWaitingNamesAnotherUsersTransaction(t *testing.T) {
 			require.NoError(r, err)
 		}
 		require.Positive(r, w.Age)
-		r.fix(&event.SetupError{Fix: w.Obstacle})
+		r.fix(&diagnosis.Diagnosis{Fix: diagnosis.Say(w.Obstacle)})
 		require.NoError(r, <-done)
 	})
 }

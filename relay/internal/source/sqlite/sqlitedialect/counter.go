@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -21,8 +22,8 @@ func (s sqlite) Counter(ctx context.Context, query db.Query, table, column strin
 	if autoincrement.MatchString(rows[0][1].String) {
 		advice, stored = "", "(SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = "+name+")"
 	}
-	c.Raise = func(above int64) string {
-		return fmt.Sprintf("%sDELETE FROM sqlite_sequence WHERE name = %s; INSERT INTO sqlite_sequence VALUES (%[2]s, %d)", advice, name, above)
+	c.Raise = func(above int64) diagnosis.Text {
+		return diagnosis.Say(advice).SQL(fmt.Sprintf("DELETE FROM sqlite_sequence WHERE name = %s; INSERT INTO sqlite_sequence VALUES (%[1]s, %d)", name, above))
 	}
 	if rows, err = query(ctx, fmt.Sprintf("SELECT max(coalesce((SELECT max(%s) FROM %s), 0), %s)", s.Quote(column), table, stored)); err == nil {
 		c.Known, c.Reached = true, rows[0].Int(0)

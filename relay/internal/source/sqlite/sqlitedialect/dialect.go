@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
@@ -126,8 +127,8 @@ func (sqlite) Tables([]string) string             { return "SELECT name FROM sql
 func (sqlite) CurrentUser() string                { return "''" }
 func (sqlite) Parking() *db.Parking               { return nil }
 
-func (s sqlite) CreateIndex(_, uniqueName, table string, columns []string) string {
-	return db.BlocksWriters + "CREATE INDEX " + s.Quote(uniqueName) + " ON " + table + " " + db.Tuple(columns)
+func (s sqlite) CreateIndex(_, uniqueName, table string, columns []string) diagnosis.Text {
+	return diagnosis.Say(db.BlocksWriters).SQL("CREATE INDEX " + s.Quote(uniqueName) + " ON " + table + " " + db.Tuple(columns))
 }
 
 func (s sqlite) TableExists(parts []string) string {
@@ -159,7 +160,7 @@ func (sqlite) LacksPartition(context.Context, db.Query, string, string, int64) (
 	return false, nil
 }
 
-func (sqlite) OpenTransactions(context.Context, db.Query, time.Duration) ([]db.Problem, string, error) {
+func (sqlite) OpenTransactions(context.Context, db.Query, time.Duration) (diagnosis.List, string, error) {
 	return nil, "SQLite does not list open transactions", nil
 }
 
@@ -174,7 +175,7 @@ func (sqlite) Inbox() db.InboxQueries {
 }
 
 func (sqlite) AddCounter(string, string, bool) string { return "" }
-func (sqlite) StorageQuery([]string) string           { return "" }
+func (sqlite) StorageQuery([]string) string                   { return "" }
 
 // SQL is the dialect of SQLite.
 var SQL db.Dialect = sqlite{}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -13,8 +14,9 @@ const (
 	ListenerColumn = "listener_id"
 
 	ListenersCause = "Spring Modulith has a row for each event and listener, so events would be published twice, and other listeners' rows completed"
-	ListenersFix   = "set outbox.where: {listener_id: ID} to the listener that sends events to Kafka; SELECT DISTINCT listener_id lists them"
 )
+
+var ListenersFix = diagnosis.Say("set outbox.where: {listener_id: ID} to the listener that sends events to Kafka; ").SQL("SELECT DISTINCT listener_id lists them")
 
 // IsModulith reports whether the table is Spring Modulith's, whatever the preset.
 func (c Catalog) IsModulith() bool {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -122,7 +123,7 @@ func FuzzSource(f *testing.F) {
 		row["doc"] = document
 		e, err := eventOf(event.Table{Columns: event.Columns{ID: "id", MessageKey: source, Payload: source, Headers: source}}, row)
 		if err != nil {
-			require.NotNil(t, event.AsSetup(err))
+			require.NotNil(t, diagnosis.As(err))
 		} else {
 			require.Equal(t, "7", e.ID)
 		}

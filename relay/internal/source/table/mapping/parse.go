@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -15,28 +16,22 @@ var (
 	descending = regexp.MustCompile(`(?i)\b\s+desc\b`)
 )
 
-// Problem is an invalid configuration key.
-type Problem struct {
-	Key string
-	Err error
-}
-
 // Check returns the syntax errors in t.
-func Check(t event.Table) []Problem {
+func Check(t event.Table) diagnosis.List {
 	_, problems := parse(t, func(string) string { return "" })
 	return problems
 }
 
 // parse returns a Mapping whose column names are still specifications. Text that names a column which find knows is
 // never read as a list or an expression.
-func parse(t event.Table, find func(name string) string) (m *Mapping, problems []Problem) {
+func parse(t event.Table, find func(name string) string) (m *Mapping, problems diagnosis.List) {
 	// In "a|b, c", column a does not settle it: that is also a list of "a|b" and c.
 	exists := func(spec string) bool {
 		return slices.ContainsFunc(strings.Split(strings.TrimSuffix(spec, "?"), "|"), func(name string) bool { return (Computed(name) || name != strings.TrimSpace(name)) && find(name) != "" })
 	}
 	report := func(key string, err error) {
 		if err != nil {
-			problems = append(problems, Problem{"outbox." + key, err})
+			problems.Add(diagnosis.Usage.New("outbox."+key, err.Error()))
 		}
 	}
 	columns := func(key, list string) []string {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -36,12 +37,12 @@ func (c Catalog) Column(spec string) string {
 	return r.column("", strings.TrimSuffix(spec, "?")+"?")
 }
 
-// Resolve matches t against the live table. Its error is a *event.SetupError that names every missing column.
+// Resolve matches t against the live table. Its error is a Diagnosis that names every missing column.
 // That error comes with the columns that were found, so that their problems can be reported too.
 func Resolve(t event.Table, catalog Catalog) (*Mapping, error) {
 	m, problems := parse(t, catalog.Find)
 	if len(problems) > 0 {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: problems[0].Key, Reason: problems[0].Err.Error()}
+		return nil, problems[0]
 	}
 	r := resolver{Catalog: catalog}
 	r.resolve(m)
@@ -60,7 +61,7 @@ func Resolve(t event.Table, catalog Catalog) (*Mapping, error) {
 	}
 	if column := m.stabilizeID(); column != "" {
 		return nil, r.usage(fmt.Sprintf("the event id includes column %q, which changes when a row is marked as sent", column),
-			"set outbox.columns.event_id to unique columns that never change; outbox.columns.id can stay as it is")
+			diagnosis.Say("set outbox.columns.event_id to unique columns that never change; outbox.columns.id can stay as it is"))
 	}
 	return m, nil
 }
@@ -79,10 +80,10 @@ func (r *resolver) finish(configured event.Columns, complete bool, notices *[]st
 		return r.hidden
 	case len(r.missing) > 0:
 		return r.usage(fmt.Sprintf("has no column %s (it has %s)", strings.Join(slices.Compact(r.missing), ", "), r.Columns),
-			suggestPreset(configured, r.Catalog)+"set "+strings.Join(slices.Compact(r.keys), ", ")+`; use "-" for a column that the table does not have`+
-				"\nor generate a mapping: postrider config init FILE --from-table NAME")
+			diagnosis.Say(suggestPreset(configured, r.Catalog)+"set "+strings.Join(slices.Compact(r.keys), ", ")+`; use "-" for a column that the table does not have`+
+				"\nor generate a mapping: ").Run("postrider config init FILE --from-table NAME"))
 	case !complete:
-		return r.usage("id and payload must both be mapped", "set outbox.columns.id and outbox.columns.payload")
+		return r.usage("id and payload must both be mapped", diagnosis.Say("set outbox.columns.id and outbox.columns.payload"))
 	case len(r.omitted) > 0:
 		*notices = append(*notices, fmt.Sprintf("table %s has no columns for %s: these values are not stored", r.Table, strings.Join(r.omitted, ", ")))
 	}
@@ -97,8 +98,8 @@ func include(list *[]string, column string) int {
 	return slices.Index(*list, column)
 }
 
-func (r *resolver) usage(reason, fix string) error {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + r.Table, Reason: reason, Fix: fix}
+func (r *resolver) usage(reason string, fix diagnosis.Text) error {
+	return diagnosis.Usage.New("table "+r.Table, reason).Then(fix)
 }
 
 func (r *resolver) resolve(m *Mapping) {

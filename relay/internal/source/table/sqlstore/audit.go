@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -25,7 +25,7 @@ type AuditEntry struct {
 	Outcome      string          `json:"outcome"`
 }
 
-// AuditLog reads and writes the audit table. A missing table or privilege is a *event.SetupError.
+// AuditLog reads and writes the audit table. A missing table or privilege is a Diagnosis.
 type AuditLog struct {
 	a    *Admin
 	name string
@@ -103,14 +103,14 @@ func (l AuditLog) explain(ctx context.Context, err error, privileges string) err
 	if err == nil {
 		return nil
 	}
-	e := &event.SetupError{Thing: "table " + l.name, Err: err}
+	e := &diagnosis.Diagnosis{Thing: "table " + l.name, Err: err}
 	switch {
 	case db.NoTable(err):
-		e.Kind, e.Reason, e.Fix = event.SetupNotFound, "does not exist", "create it: postrider schema apply --only audit"
+		e.Kind, e.Reason, e.Fix = diagnosis.NotFound, "does not exist", diagnosis.Say("create it: ").Run("postrider schema apply --only audit")
 	case db.NoColumn(err):
-		e.Kind, e.Reason, e.Fix = event.SetupConflict, "is not Postrider's audit table", "if no other program uses it, rename it, then run: postrider schema apply --only audit"
+		e.Kind, e.Reason, e.Fix = diagnosis.Conflict, "is not Postrider's audit table", diagnosis.Say("if no other program uses it, rename it, then run: ").Run("postrider schema apply --only audit")
 	case db.Denied(err):
-		e.Kind, e.Reason, e.Fix = event.SetupPermission, "permission denied", db.Grant(ctx, l.a.DB(), l.a.Query, privileges, l.name)
+		e.Kind, e.Reason, e.Fix = diagnosis.Permission, "permission denied", diagnosis.SQL(db.Grant(ctx, l.a.DB(), l.a.Query, privileges, l.name))
 	default:
 		return fmt.Errorf("table %s: %w", l.name, err)
 	}

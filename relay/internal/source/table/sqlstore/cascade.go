@@ -3,9 +3,9 @@ package sqlstore
 import (
 	"context"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/internal/inbox/cascade"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event"
 )
 
 // CheckCascade fails if deleting rows of the table would delete other rows, unless the user allows that.
@@ -29,16 +29,16 @@ func RefuseCascade(ctx context.Context, query cascade.Query, d outbox.Dialect, t
 	if found == "" {
 		return err
 	}
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "table " + table, Reason: "deleting its rows would also delete rows of " + found,
-		Fix: "to keep all rows, use neither retention nor relay.after_send: delete\n" +
+	return diagnosis.Conflict.New("table "+table, "deleting its rows would also delete rows of "+found).
+		Say("to keep all rows, use neither retention nor relay.after_send: delete\n" +
 			"to keep the referencing rows, declare the foreign key ON DELETE SET NULL\n" +
-			"if those rows should be deleted with their events, set outbox.cascade: allow"}
+			"if those rows should be deleted with their events, set outbox.cascade: allow")
 }
 
 // HiddenCascades returns a warning if the user lacks the privileges to see what CheckCascade looks for.
-func (a *Admin) HiddenCascades(ctx context.Context) string {
+func (a *Admin) HiddenCascades(ctx context.Context) diagnosis.Text {
 	if a.AllowCascade {
-		return ""
+		return nil
 	}
 	return a.DB().HiddenCascades(ctx, a.Query, a.Name, a.User)
 }

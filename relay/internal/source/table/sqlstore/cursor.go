@@ -4,7 +4,7 @@ import (
 	"encoding/base64"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -29,7 +29,7 @@ func (a *Admin) decodeCursor(cursor string, columns int) ([]string, error) {
 		valid = valid && isLiteral(value)
 	}
 	if !valid {
-		return nil, &event.SetupError{Kind: event.SetupUsage, Thing: "cursor", Reason: "not a position in this table", Fix: "start again from the first page"}
+		return nil, diagnosis.Usage.New("cursor", "not a position in this table").Say("start again from the first page")
 	}
 	return values, nil
 }

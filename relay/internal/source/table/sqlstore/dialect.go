@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"context"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
@@ -111,8 +112,8 @@ type Indexes struct {
 	KeyTerm string
 	// TimeTerm, if set, is the same for a filter on a time column. The default is the column.
 	TimeTerm func(column string) string
-	// ScheduleIndex is the statement for an index that keeps reads short beside many scheduled rows; "" if none is missing.
-	ScheduleIndex string
+	// ScheduleIndex is the statement for an index that keeps reads short beside many scheduled rows; nil if none is missing.
+	ScheduleIndex diagnosis.Text
 	// IndexTerms, if set, completes the column list of an index on an expression.
 	IndexTerms func(expr string) []string
 }

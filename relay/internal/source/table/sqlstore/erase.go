@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
@@ -97,13 +98,13 @@ func (a *Admin) Erase(ctx context.Context, ids []string, condition string) (gone
 }
 
 func (a *Admin) refusedErasure(ctx context.Context, err error) error {
-	refused := &event.SetupError{Thing: "table " + a.Name, Err: err}
+	refused := &diagnosis.Diagnosis{Thing: "table " + a.Name, Err: err}
 	switch a.SQLState(err) { // The server's text can quote a row.
 	case "42501":
-		refused.Kind, refused.Reason, refused.Fix = event.SetupPermission, "this user may not delete rows", db.Grant(ctx, a.DB(), a.Query, "DELETE", a.Name)
+		refused.Kind, refused.Reason, refused.Fix = diagnosis.Permission, "this user may not delete rows", diagnosis.SQL(db.Grant(ctx, a.DB(), a.Query, "DELETE", a.Name))
 	case "23503", "23001":
-		refused.Kind, refused.Reason = event.SetupConflict, "another table's foreign key refers to a row of the key"
-		refused.Fix = "erase or change the referencing rows first, and repeat the command"
+		refused.Kind, refused.Reason = diagnosis.Conflict, "another table's foreign key refers to a row of the key"
+		refused.Fix = diagnosis.Say("erase or change the referencing rows first, and repeat the command")
 	default:
 		return during("delete the key's rows", err)
 	}

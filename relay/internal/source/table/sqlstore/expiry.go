@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
@@ -167,8 +168,8 @@ func (e Expiry) Delete(ctx context.Context, ids []string) (int64, error) {
 	}
 	left, err := a.ids(ctx, a.Table+" WHERE "+e.Where(ids))
 	if len(left) > 0 {
-		return 0, &event.SetupError{Kind: event.SetupPermission, Thing: "table " + a.Name, Reason: "DELETE had no effect on expired rows",
-			Fix: "check the table's row security policies, rules and triggers"}
+		return 0, diagnosis.Permission.New("table "+a.Name, "DELETE had no effect on expired rows").
+			Say("check the table's row security policies, rules and triggers")
 	}
 	return 0, during("find expired rows", err)
 }
@@ -194,13 +195,13 @@ func (e Expiry) delete(ctx context.Context, statement string, args []any) (int64
 	if err == nil {
 		return n, nil
 	}
-	refused := &event.SetupError{Thing: "table " + e.a.Name, Reason: "cannot delete expired rows: " + err.Error(), Err: err}
+	refused := &diagnosis.Diagnosis{Thing: "table " + e.a.Name, Reason: "cannot delete expired rows: " + err.Error(), Err: err}
 	switch e.a.SQLState(err) {
 	case "42501":
-		refused.Kind, refused.Fix = event.SetupPermission, db.Grant(ctx, e.a.DB(), e.a.Query, "DELETE", e.a.Name)
+		refused.Kind, refused.Fix = diagnosis.Permission, diagnosis.SQL(db.Grant(ctx, e.a.DB(), e.a.Query, "DELETE", e.a.Name))
 	case "23503", "23001":
-		refused.Kind, refused.Fix = event.SetupConflict, "to keep the referenced events, turn retention off or raise retention.sent\n"+
-			"to delete them and keep the referencing rows, declare the foreign key ON DELETE SET NULL"
+		refused.Kind, refused.Fix = diagnosis.Conflict, diagnosis.Say("to keep the referenced events, turn retention off or raise retention.sent\n"+
+			"to delete them and keep the referencing rows, declare the foreign key ON DELETE SET NULL")
 	default:
 		return 0, during("delete expired rows", err)
 	}

@@ -5,23 +5,24 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
-// FilterAdvice says how to keep a filter from scanning the table, or returns "" if it needs no further index.
-func (a *Admin) FilterAdvice(f event.Filter) string {
+// FilterAdvice says how to keep a filter from scanning the table, or returns nil if it needs no further index.
+func (a *Admin) FilterAdvice(f event.Filter) diagnosis.Text {
 	if !a.isPlain() {
 		var columns []string
 		for _, c := range a.Mapped.Shape().Order {
 			columns = append(columns, a.Quote(c.Name))
 		}
-		return fmt.Sprintf("narrow the search with --since or --status, and index %s on (%s) or on the filtered column", a.Name, strings.Join(columns, ", "))
+		return diagnosis.Say(fmt.Sprintf("narrow the search with --since or --status, and index %s on (%s) or on the filtered column", a.Name, strings.Join(columns, ", ")))
 	}
 	scans := func(s event.State) bool {
 		return s == event.StateSent || s == event.StateNew || s == event.StateUnknown
 	}
 	if len(f.EventIDs) > 0 || len(f.States) > 0 && !slices.ContainsFunc(f.States, scans) {
-		return ""
+		return nil
 	}
 	c, timeless := &a.Columns, f.Period.Since.IsZero()
 	switch {
@@ -34,7 +35,7 @@ func (a *Admin) FilterAdvice(f event.Filter) string {
 	case timeless && f.AggregateType != "":
 		return a.indexAdvice(indexHelps, "aggregate_type", a.Text(c.AggregateType))
 	case c.CreatedAt == "":
-		return "start at a later row with --after"
+		return diagnosis.Say("start at a later row with --after")
 	}
 	term, prefix := a.Quote, indexHelps
 	if a.TimeTerm != nil {
@@ -45,14 +46,14 @@ func (a *Admin) FilterAdvice(f event.Filter) string {
 	}
 	advice := a.indexAdvice(prefix, "created", term(c.CreatedAt))
 	if c.SentAt != "" {
-		advice += "\n" + a.indexAdvice("--since also needs this one", "published", term(c.SentAt))
+		advice = advice.Say("\n").Then(a.indexAdvice("--since also needs this one", "published", term(c.SentAt)))
 	}
 	return advice
 }
 
 const indexHelps = "this index helps, at some cost to writers"
 
-func (a *Admin) indexAdvice(prefix, name, expr string) string {
+func (a *Admin) indexAdvice(prefix, name, expr string) diagnosis.Text {
 	terms, separator := []string{expr}, ": "
 	if a.IndexTerms != nil {
 		terms = a.IndexTerms(expr)
@@ -61,5 +62,5 @@ func (a *Admin) indexAdvice(prefix, name, expr string) string {
 		separator = "; "
 	}
 	name = "postrider_" + name + "_idx"
-	return prefix + separator + a.DB().CreateIndex(name, name, a.Name, terms)
+	return diagnosis.Say(prefix + separator).Then(a.DB().CreateIndex(name, name, a.Name, terms))
 }

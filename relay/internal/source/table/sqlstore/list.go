@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -32,7 +33,7 @@ func (a *Admin) Get(ctx context.Context, eventID string) (event.EventRow, bool, 
 }
 
 func during(action string, err error) error {
-	if err == nil || event.AsSetup(err) != nil {
+	if err == nil || diagnosis.As(err) != nil {
 		return err
 	}
 	return fmt.Errorf("%s: %w", action, err)

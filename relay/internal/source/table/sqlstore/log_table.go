@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -46,11 +47,11 @@ type Scope struct {
 }
 
 // FixRenamed is the advice for a missing table whose log has been read. A new, empty table would hide the renamed one.
-const FixRenamed = "if it was renamed, set outbox.table to its new name, then run: postrider lanes reset\nif it was dropped, restore it"
+var FixRenamed = diagnosis.Say("if it was renamed, set outbox.table to its new name, then run: ").Run("postrider lanes reset").Say("\nif it was dropped, restore it")
 
 // Renamed gives that advice if err says that the table does not exist.
 func Renamed(err error) error {
-	if setup := event.AsSetup(err); setup != nil && setup.Kind == event.SetupNotFound {
+	if setup := diagnosis.As(err); setup != nil && setup.Kind == diagnosis.NotFound {
 		setup.Fix, setup.Err = FixRenamed, &db.MissingError{Err: setup.Err}
 	}
 	return err

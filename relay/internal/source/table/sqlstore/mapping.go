@@ -4,6 +4,7 @@ package sqlstore
 import (
 	"slices"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -11,7 +12,7 @@ import (
 )
 
 func tableUsage(table, reason, fix string) error {
-	return &event.SetupError{Kind: event.SetupUsage, Thing: "table " + table, Reason: reason, Fix: fix}
+	return diagnosis.Usage.New("table "+table, reason).Say(fix)
 }
 
 // KeyExpr returns the ordering key: message_key, else aggregate_id. read renders a column, and NULL for "".

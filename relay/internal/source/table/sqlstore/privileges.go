@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -14,8 +14,8 @@ func (a *Admin) Needs(ctx context.Context, err error, privilege string) error {
 	if !db.Denied(err) {
 		return err
 	}
-	return &event.SetupError{Kind: event.SetupPermission, Thing: "table " + a.Name, Reason: "cannot be changed: " + err.Error(), Err: err,
-		Fix: db.Grant(ctx, a.DB(), a.Query, privilege, a.Name)}
+	return diagnosis.Permission.New("table "+a.Name, "cannot be changed: "+err.Error()).Wrap(err).
+		SQL(db.Grant(ctx, a.DB(), a.Query, privilege, a.Name))
 }
 
 // Updating is the privilege to update those of the columns that are mapped, or else the columns that marks write.

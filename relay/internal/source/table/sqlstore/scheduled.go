@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 	"github.com/postrider/postrider/relay/internal/event/schedule"
 	"github.com/postrider/postrider/relay/internal/source/table/state"
@@ -129,6 +130,6 @@ func (a *Admin) watchDue(discard changeFunc, late *bool) changeFunc {
 }
 
 func errDueMeanwhile() error {
-	return &event.SetupError{Kind: event.SetupConflict, Thing: "discard", Reason: "a scheduled event came due meanwhile and may have been published",
-		Fix: "look for it in Kafka: postrider trace EVENT_ID"}
+	return diagnosis.Conflict.New("discard", "a scheduled event came due meanwhile and may have been published").
+		Say("look for it in Kafka: ").Run("postrider trace EVENT_ID")
 }

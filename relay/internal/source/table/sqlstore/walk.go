@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
 )
 
@@ -88,8 +89,8 @@ func (a *Admin) StoresErrors() bool { return !a.isPlain() || a.Columns.LastError
 func (a *Admin) Rejects(ctx context.Context, f event.Filter) bool {
 	f.States = nil
 	_, _, err := a.layout().Candidates(ctx, f)
-	setup := event.AsSetup(err)
-	return setup != nil && setup.Kind == event.SetupUsage
+	setup := diagnosis.As(err)
+	return setup != nil && setup.Kind == diagnosis.Usage
 }
 
 // Walk visits the rows of the filter in sending order, with payloads, up to f.Limit if that is set.
