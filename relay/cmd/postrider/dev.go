@@ -12,7 +12,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/dev"
 	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -95,8 +94,9 @@ func (c *cli) dev(ctx context.Context, o dev.Options, yes bool) error {
 	o.Print = func(line string) { fmt.Fprintln(lines, printable(line)) }
 	o.Warn = func(line string) { c.talk("%s", printable(line)) }
 	o.Confirm = func(ctx context.Context, found dev.Findings) error { return c.confirmDev(ctx, found, yes) }
+	o.Invocation = c.invocation()
 	c.stopper.allow(changeGrace)
-	return because(ctx, dev.Run(advice.With(ctx, c.invocation()), o))
+	return because(ctx, dev.Run(ctx, o))
 }
 
 // createDevTables adds only the audit table beside a mapped table. The relay creates a companion if it needs one.

@@ -14,7 +14,6 @@ import (
 	relay "github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 func runCommand(c *cli) *cobra.Command {
@@ -51,8 +50,8 @@ func runCommand(c *cli) *cobra.Command {
 			}
 			cfg, b := &loaded.Config, buildInfo()
 			tracing.SetGlobalLog(c.logger(cfg))
-			err = relay.Run(advice.With(cmd.Context(), c.invocation()), relay.Options{
-				Config: cfg, Logger: c.logger(cfg), Version: b.Version, Revision: b.Revision,
+			err = relay.Run(cmd.Context(), relay.Options{
+				Config: cfg, Logger: c.logger(cfg), Invocation: c.invocation(), Version: b.Version, Revision: b.Revision,
 				UntilDrained: untilDrained,
 				Notify: func(state string) {
 					if state == "STOPPING=1" { // the relay is draining, rather than stuck in its startup

@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/format"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // InMemory is true where the broker keeps no files. kfake renames files that it has open, which Windows refuses.
@@ -33,7 +34,8 @@ type Options struct {
 	KafkaListen string
 	Listen      string // If it is empty, the console takes DefaultListen or a free port.
 	NoRelay     bool
-	Source      config.Options // It has the user's file, flags and environment.
+	Source      config.Options    // It has the user's file, flags and environment.
+	Invocation  advice.Invocation // It completes the suggested commands.
 
 	Version, Revision string
 

@@ -13,7 +13,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/run"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
-	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // explainAfter is how long an error must last during a pause to be shown. A migration causes many that soon pass.
@@ -34,12 +33,12 @@ func (s *session) relay(ctx context.Context) error {
 	defer stop(nil)
 	cfg, v := s.at.Config, &supervisor{session: s, log: &plainLog{}}
 	defer task.Background(context.WithoutCancel(ctx), func(ctx context.Context) { v.log.run(ctx, s.Warn) })()
-	logger := advice.From(ctx).Logger(v.log.logger(cfg.Log.Level))
+	logger := s.Invocation.Logger(v.log.logger(cfg.Log.Level))
 	if cfg.Log.Format != "auto" {
 		logger = s.Logger(&cfg.Config)
 	}
 	firstScreen := sync.OnceFunc(func() { close(s.ready) })
-	events := observer{feed: s.feed, commands: advice.From(ctx), sent: &v.sent, ready: func() {
+	events := observer{feed: s.feed, commands: s.Invocation, sent: &v.sent, ready: func() {
 		v.worked.Store(true)
 		if firstScreen(); v.paused.Swap(false) {
 			v.log.mute(false)
@@ -49,7 +48,7 @@ func (s *session) relay(ctx context.Context) error {
 	signIn := func(_ string, control *access.Control) {
 		s.at.Console = "http://" + cfg.HTTP.Listen + "/sign-in?token=" + control.Generate("dev", access.Operator)
 	}
-	err := run.Single(running, run.Options{Config: &cfg.Config, Logger: logger, Version: s.Version, Revision: s.Revision, OnConsole: signIn, Dev: &run.Dev{
+	err := run.Single(running, run.Options{Config: &cfg.Config, Logger: logger, Invocation: s.Invocation, Version: s.Version, Revision: s.Revision, OnConsole: signIn, Dev: &run.Dev{
 		Supervise: v.supervise,
 		Admit:     func(ctx context.Context, opened store.Queue) error { return s.pin.Hold(ctx, opened) },
 		Events:    events,

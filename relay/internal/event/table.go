@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
@@ -92,6 +93,8 @@ type StoreOptions struct {
 	OnDead string
 	// ReadOnly opens for looking only (Counts, List, Get): rights to write are not asked for.
 	ReadOnly bool
+	// Report, if set, makes the opening record its failed checks and continue. The store then modifies nothing, and must not relay.
+	Report *preflight.Report
 	// ClaimTimeout is the age by database time from which a SENDING row counts as abandoned.
 	// Defaults to 60 s; at least 1 s.
 	ClaimTimeout time.Duration

@@ -26,6 +26,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // Options is what Run needs beside the configuration.
@@ -34,6 +35,8 @@ type Options struct {
 	Logger   *slog.Logger // defaults to silence
 	Version  string       // shown in outbox_build_info
 	Revision string
+	// Invocation completes the commands that the console suggests.
+	Invocation advice.Invocation
 	// UntilDrained ends Run once nothing is due.
 	UntilDrained bool
 	// Notify, when set, is told of each phase for a service manager: "READY=1", "STATUS=…", "STOPPING=1".

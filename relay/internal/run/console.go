@@ -40,10 +40,10 @@ func (a *app) newConsole(ctx context.Context, control *access.Control, prefix st
 		relayConnected: func() bool { return a.table.Load() != nil },
 		file:           dburl.SQLiteFile(a.cfg.StoreURL()),
 	}
-	monitor := a.newMonitor(alone, advice.From(ctx), own, prefix != control.Prefix())
+	monitor := a.newMonitor(alone, a.o.Invocation, own, prefix != control.Prefix())
 	server := console.New(console.Options{
 		Config: alone, Prefix: prefix, Access: control, Version: a.o.Version, Log: a.log, Backend: own.backend,
-		Overview: monitor, Shared: control.Authenticates(), Invocation: consoleInvocation(ctx), Development: a.o.Dev != nil,
+		Overview: monitor, Shared: control.Authenticates(), Invocation: consoleInvocation(a.o.Invocation), Development: a.o.Dev != nil,
 	})
 	return server, func() {
 		server.Close()

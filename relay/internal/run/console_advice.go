@@ -3,15 +3,13 @@
 package run
 
 import (
-	"context"
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // consoleInvocation returns what every visitor may see of the relay's command line.
-func consoleInvocation(ctx context.Context) advice.Invocation {
-	in := advice.From(ctx)
+func consoleInvocation(in advice.Invocation) advice.Invocation {
 	if in.Embedded {
 		return in
 	}

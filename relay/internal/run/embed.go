@@ -20,7 +20,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
-	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // EmbedOptions is app.EmbedOptions.
@@ -77,8 +76,8 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 		o.Logger.Info("configuration notice", "notice", notice)
 	}
 	in := embeddedInvocation(o.File, flags, loaded)
-	options := Options{Config: &loaded.Config, Logger: in.Logger(o.Logger), Version: moduleVersion(), Wake: make(wakeups, 1)}
-	return &Embedded{options: options, host: newHost(options, in, o.Registerer)}, nil
+	options := Options{Config: &loaded.Config, Logger: in.Logger(o.Logger), Invocation: in, Version: moduleVersion(), Wake: make(wakeups, 1)}
+	return &Embedded{options: options, host: newHost(options, o.Registerer)}, nil
 }
 
 // Run relays until ctx ends.
@@ -87,7 +86,7 @@ func (e *Embedded) Run(ctx context.Context) error {
 		return errors.New("the relay is already running; wait for Run to return before calling it again")
 	}
 	defer e.running.Store(false)
-	err := completeError(e.host.invocation, e.run(advice.With(ctx, e.host.invocation)))
+	err := completeError(e.host.invocation, e.run(ctx))
 	e.host.ended(err)
 	return err
 }

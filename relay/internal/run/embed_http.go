@@ -90,9 +90,9 @@ type hostedRun struct {
 	failureLog sync.Once
 }
 
-func newHost(o Options, in advice.Invocation, registerer prometheus.Registerer) *host {
+func newHost(o Options, registerer prometheus.Registerer) *host {
 	prefix, _ := httpaddr.PathPrefix(o.Config.HTTP.PathPrefix) // config.Load has checked it
-	return &host{asked: newLatch(), registerer: registerer, prefix: prefix, invocation: in, log: o.Logger.With("relay", o.Config.Relay.Name)}
+	return &host{asked: newLatch(), registerer: registerer, prefix: prefix, invocation: o.Invocation, log: o.Logger.With("relay", o.Config.Relay.Name)}
 }
 
 // metricsExposed returns a latch that opens once anyone can read the metrics. h may be nil.

@@ -36,7 +36,7 @@ func (s *supervisor) startConsole(ctx context.Context, server *endpoints.Server,
 	var summaries []ops.Summary
 	var at time.Time
 	list := console.New(console.Options{
-		Config: store.NewTarget(s.o.Config), Prefix: control.Prefix(), Access: control, Version: s.o.Version, Log: s.log, Invocation: consoleInvocation(ctx),
+		Config: store.NewTarget(s.o.Config), Prefix: control.Prefix(), Access: control, Version: s.o.Version, Log: s.log, Invocation: consoleInvocation(s.o.Invocation),
 		Outboxes: &console.Outboxes{
 			List: func() ([]ops.Summary, []string) {
 				mu.Lock()

@@ -31,7 +31,7 @@ type logOnly struct {
 	passage passage
 }
 
-func openLogOnly(ctx context.Context, cfg *Target, role Role) (_ Outbox, err error) {
+func openLogOnly(ctx context.Context, cfg *Target, role Role, o event.StoreOptions) (_ Outbox, err error) {
 	table, err := OpenParked(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func openLogOnly(ctx context.Context, cfg *Target, role Role) (_ Outbox, err err
 	if err != nil {
 		return nil, withOtherPrivileges(ctx, cfg, table, role, err)
 	}
-	q, err := openParkedQueue(ctx, options(cfg, role))
+	q, err := openParkedQueue(ctx, o)
 	if err != nil {
 		return nil, withOtherPrivileges(ctx, cfg, table, role, err)
 	}

@@ -24,13 +24,13 @@ type queue = Queue
 // Marked returns the outbox of a table that is already open.
 func Marked(cfg *Target, q Queue) Outbox { return &marked{q, cfg} }
 
-func openMarked(ctx context.Context, cfg *Target, role Role) (Outbox, error) {
+func openMarked(ctx context.Context, cfg *Target, role Role, o event.StoreOptions) (Outbox, error) {
 	if role == Relay {
 		if err := checkMissingCompanion(ctx, cfg); err != nil {
 			return nil, err
 		}
 	}
-	q, err := openQueue(ctx, options(cfg, role))
+	q, err := openQueue(ctx, o)
 	if err == nil && role >= Repair {
 		if err = parked.CheckReleased(ctx, q.SQL()); err == nil && cfg.Relay.AfterSend == "delete" {
 			err = q.SQL().CheckCascade(ctx)

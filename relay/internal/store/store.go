@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
+	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/source/cdc"
 	"github.com/postrider/postrider/relay/internal/source/db"
@@ -80,10 +81,21 @@ type Queue interface {
 // Open connects to the configured outbox once. A server that does not answer is a Diagnosis of kind
 // Unreachable.
 func Open(ctx context.Context, cfg *Target, role Role) (Outbox, error) {
+	return open(ctx, cfg, role, options(cfg, role))
+}
+
+// Inspect is Open with the role Check for doctor. It records the checks that fail, and goes on as far as it can.
+func Inspect(ctx context.Context, cfg *Target, report *preflight.Report) (Outbox, error) {
+	o := options(cfg, Check)
+	o.Report = report
+	return open(ctx, cfg, Check, o)
+}
+
+func open(ctx context.Context, cfg *Target, role Role, o event.StoreOptions) (Outbox, error) {
 	if cfg.LogOnly() {
-		return openLogOnly(ctx, cfg, role)
+		return openLogOnly(ctx, cfg, role, o)
 	}
-	return openMarked(ctx, cfg, role)
+	return openMarked(ctx, cfg, role, o)
 }
 
 func options(cfg *Target, role Role) event.StoreOptions {

@@ -10,12 +10,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
+	"github.com/postrider/postrider/relay/internal/source/sqlite/sqlitedialect"
 )
 
-var (
-	autoincrement = regexp.MustCompile(`(?i)\bAUTOINCREMENT\b`)
-	wordName      = regexp.MustCompile(`^[\pL\d_]+$`)
-)
+var wordName = regexp.MustCompile(`^[\pL\d_]+$`)
 
 // timeEventIDs adds the creation time to event ids that are row numbers, which a truncation or a restore would repeat.
 func (in *inference) timeEventIDs(ctx context.Context) {
@@ -75,7 +73,7 @@ func (in *inference) checkIDReuse(ctx context.Context, m *mapping.Mapping) {
 	case !c.serial:
 		in.warn("event ids are the numbers in %s, and if a truncation resets the application's counter, it reuses them, so that consumers drop new events "+
 			"as duplicates; in that case, raise the counter or change outbox.event_id_prefix before new rows are written", c.name)
-	case in.dialect == outbox.SQLite && m.Table.AfterSend == "delete" && !slices.ContainsFunc(in.describe(ctx, sqliteCatalog.checks), autoincrement.MatchString):
+	case in.dialect == outbox.SQLite && m.Table.AfterSend == "delete" && !slices.ContainsFunc(in.describe(ctx, sqliteCatalog.checks), sqlitedialect.Autoincrement.MatchString):
 		in.warn("event ids are the numbers in %s, and SQLite reuses them whenever the relay has deleted the newest row, which stops the relay; "+
 			"recreate the table with INTEGER PRIMARY KEY AUTOINCREMENT first", c.name)
 	}

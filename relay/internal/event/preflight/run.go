@@ -1,10 +1,6 @@
 package preflight
 
-import (
-	"context"
-
-	"github.com/postrider/postrider/internal/base/diagnosis"
-)
+import "github.com/postrider/postrider/internal/base/diagnosis"
 
 // Check is one step of opening a store.
 type Check struct {
@@ -13,21 +9,9 @@ type Check struct {
 	RelayOnly bool // the table can still be inspected if it fails
 }
 
-type reportKey struct{}
-
-// WithReport makes Run record failures in r and continue. A store opened with this context must not relay.
-// The report belongs to that one call, so it is no option of the store, which outlives it.
-func WithReport(ctx context.Context, r *Report) context.Context {
-	return context.WithValue(ctx, reportKey{}, r)
-}
-
-// Reporting reports whether ctx came from WithReport. Nothing may be modified then.
-func Reporting(ctx context.Context) bool { return ctx.Value(reportKey{}) != nil }
-
-// Run returns the first failure. Under WithReport it runs every check, and returns a failure only if the table cannot
+// Run returns the first failure. With a report it records every failure there, and returns one only if the table cannot
 // be inspected.
-func Run(ctx context.Context, checks []Check) (failure error) {
-	r, _ := ctx.Value(reportKey{}).(*Report)
+func Run(r *Report, checks []Check) (failure error) {
 	for _, c := range checks {
 		err := c.Run()
 		if err == nil {

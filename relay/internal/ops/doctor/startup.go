@@ -21,7 +21,7 @@ import (
 
 // openStore opens the table with the relay's options, so that the same checks run.
 func (d *doctor) openStore(ctx context.Context) error {
-	outbox, err := store.Open(preflight.WithReport(ctx, d.Report), d.Config, store.Check)
+	outbox, err := store.Inspect(ctx, d.Config, d.Report)
 	if err == nil {
 		d.box, d.store = outbox, outbox.Queue()
 	} else if setup := diagnosis.As(err); setup != nil && setup.Kind == diagnosis.Permission {

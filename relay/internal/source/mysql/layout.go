@@ -44,7 +44,7 @@ func newLayout(ctx context.Context, db *sql.DB, s server, c catalog, t *table.La
 	o := t.Options
 	l := &layout{Layout: t, table: c.table(), catalog: c, cols: t.Columns, own: o.Table.Own, delete: o.Table.AfterSend == "delete",
 		prefix: o.Table.EventIDPrefix, claim: o.Claim}
-	if err := preflight.Run(ctx, []preflight.Check{
+	if err := preflight.Run(o.Report, []preflight.Check{
 		{ID: "table.ids", Run: l.checkIDs},
 		{ID: "table.privileges", RelayOnly: true, Run: func() error { return l.checkAutoUpdates(ctx, db, s) }},
 	}); err != nil {

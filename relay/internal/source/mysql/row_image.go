@@ -45,7 +45,7 @@ func (s *tableDriver) useMinimalRowImage(ctx context.Context) error {
 	if s.options.ReadOnly { // An operator who only looks can use the relay's URL. LockRetention stops one who prunes.
 		return nil
 	}
-	return preflight.Run(ctx, []preflight.Check{{ID: "table.privileges", RelayOnly: true, Run: func() error { return s.rowImageDenied }}})
+	return preflight.Run(s.options.Report, []preflight.Check{{ID: "table.privileges", RelayOnly: true, Run: func() error { return s.rowImageDenied }}})
 }
 
 func rowImagePrivilege(c *driver.Config) string {

@@ -17,7 +17,7 @@ import (
 
 // check makes the checks of a plain table that only PostgreSQL needs. Every problem is a Diagnosis.
 func (l *layout) check(ctx context.Context, conn *pgx.Conn) error {
-	return preflight.Run(ctx, []preflight.Check{
+	return preflight.Run(l.Options.Report, []preflight.Check{
 		{ID: "table.row-security", Run: func() error { return l.checkRowSecurity(ctx, conn, l.Options.ReadOnly) }},
 		{ID: "table.ids", Run: l.checkIDs},
 		{ID: "table.index", RelayOnly: true, Run: l.checkOwn},

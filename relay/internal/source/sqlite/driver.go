@@ -16,7 +16,6 @@ import (
 
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/event/preflight"
 	backend "github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/scan"
@@ -79,7 +78,7 @@ func (s *tableDriver) open(ctx context.Context) error {
 	s.read.SetMaxOpenConns(4)
 	s.read.SetMaxIdleConns(2)
 	s.scanDB = preparing{s.read, map[string]*sql.Stmt{}}
-	if s.options.ReadOnly && !preflight.Reporting(ctx) {
+	if s.options.ReadOnly && s.options.Report == nil {
 		return s.findTable(ctx)
 	}
 	mode, err := s.switchToWAL(ctx)
@@ -123,7 +122,7 @@ func (s *tableDriver) layout() *layout { return s.table.Load() }
 
 // switchToWAL needs the file for itself for a moment, for which SQLite does not wait by itself.
 func (s *tableDriver) switchToWAL(ctx context.Context) (mode string, err error) {
-	if preflight.Reporting(ctx) { // the journal mode is stored in the file
+	if s.options.Report != nil { // the journal mode is stored in the file
 		err = s.read.QueryRowContext(ctx, "PRAGMA journal_mode").Scan(&mode)
 		return mode, err
 	}

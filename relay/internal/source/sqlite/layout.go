@@ -91,7 +91,7 @@ func newLayout(ctx context.Context, db *sql.DB, c catalog, t *table.Layout) (*la
 	o := t.Options
 	l := &layout{Layout: t, table: col(c.name), catalog: c, cols: t.Columns, own: o.Table.Own, delete: o.Table.AfterSend == "delete",
 		prefix: o.Table.EventIDPrefix, claim: o.Claim, key: sqlstore.KeyExpr(&t.Columns, text)}
-	if err := preflight.Run(ctx, []preflight.Check{
+	if err := preflight.Run(o.Report, []preflight.Check{
 		{ID: "table.ids", Run: l.checkIDs},
 		{ID: "table.types", Run: func() error { return l.readClocks(ctx, db) }},
 		{ID: "table.types", Run: l.checkPayload},

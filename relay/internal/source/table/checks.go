@@ -23,6 +23,7 @@ const sampleRows = 10_000
 type checks struct {
 	ctx      context.Context
 	readOnly bool
+	report *preflight.Report
 	problems []error
 }
 
@@ -33,7 +34,7 @@ func (c *checks) run(id string, relayOnly bool, check func(context.Context) erro
 		return true
 	}
 	failure := check(c.ctx)
-	c.add(preflight.Run(c.ctx, []preflight.Check{{ID: id, RelayOnly: relayOnly, Run: func() error { return failure }}}))
+	c.add(preflight.Run(c.report, []preflight.Check{{ID: id, RelayOnly: relayOnly, Run: func() error { return failure }}}))
 	return failure == nil
 }
 
@@ -50,12 +51,12 @@ func (c *checks) lacksOnlyPrivileges() bool {
 
 // check reports all problems that it can find in one run. unresolved is the error of resolve.
 func (s *Store) check(ctx context.Context, unresolved error, mapped bool) error {
-	c := &checks{ctx: ctx, readOnly: s.options.ReadOnly}
+	c := &checks{ctx: ctx, readOnly: s.options.ReadOnly, report: s.options.Report}
 	if !c.run("database.server", true, s.db.CheckServer) && len(c.problems) > 0 {
 		return c.problems[0]
 	}
 	if !c.run("table.columns", false, func(context.Context) error { return unresolved }) {
-		if s.m != nil && !s.m.Extended && !preflight.Reporting(ctx) {
+		if s.m != nil && !s.m.Extended && s.options.Report == nil {
 			c.run("table.states", false, s.checkPlainStates)
 			c.run("table.types", false, s.checkTypes)
 		}

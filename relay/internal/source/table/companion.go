@@ -11,7 +11,6 @@ import (
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dialects"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
@@ -84,7 +83,7 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 	case s.hasCompanion:
 	case s.options.ReadOnly:
 		return nil
-	case preflight.Reporting(ctx):
+	case s.options.Report != nil:
 		if s.beyondBasic() {
 			if err := s.checkCompanionCreatable(ctx); err != nil {
 				return err

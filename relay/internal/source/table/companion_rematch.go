@@ -8,7 +8,6 @@ import (
 
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -113,7 +112,7 @@ func (s *Store) rematchCompanion(ctx context.Context) error {
 	if maps.DeleteFunc(found, func(h stored, c current) bool { return h.row == c.row }); err != nil || len(found) == 0 {
 		return err
 	}
-	if s.options.ReadOnly || preflight.Reporting(ctx) {
+	if s.options.ReadOnly || s.options.Report != nil {
 		for h, c := range found {
 			s.storedIDs += " WHEN " + s.rowLiteral(c.row) + " THEN " + s.rowLiteral(h.row)
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
@@ -67,7 +66,7 @@ func (s *Store) takeOverCompanion(ctx context.Context) error {
 	if s.former == "" {
 		return nil
 	}
-	if s.options.ReadOnly || preflight.Reporting(ctx) {
+	if s.options.ReadOnly || s.options.Report != nil {
 		if s.hasCompanion {
 			if used, err := s.exists(ctx, s.companion+" WHERE "+notMarker); used || err != nil {
 				return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
@@ -80,7 +79,7 @@ func (s *Store) companionOptional() bool { return s.m.Marker == mapping.ByExiste
 // usesCompanion reports whether this user can work with the companion, or has to because it may hold dead or
 // discarded events.
 func (s *Store) usesCompanion(ctx context.Context) (bool, error) {
-	if !s.hasCompanion && preflight.Reporting(ctx) {
+	if !s.hasCompanion && s.options.Report != nil {
 		return true, nil
 	}
 	err := s.ensureCompanion(ctx)

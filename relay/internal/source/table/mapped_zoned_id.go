@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/event"
-	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
@@ -74,7 +73,7 @@ func (s *Store) adoptCompanion(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !s.options.ReadOnly && !preflight.Reporting(ctx) {
+	if !s.options.ReadOnly && s.options.Report == nil {
 		return s.respellCompanion(ctx, rows)
 	}
 	for id, r := range rows {

@@ -4,7 +4,6 @@
 package advice
 
 import (
-	"context"
 	"regexp"
 	"slices"
 	"strings"
@@ -130,17 +129,4 @@ func (in Invocation) fill(words []string) []string {
 		words = slices.Replace(words, i, i+2, group...)
 	}
 	return words
-}
-
-type contextKey struct{}
-
-// With passes an invocation to a relay's console, through API that has no place for it.
-func With(ctx context.Context, in Invocation) context.Context {
-	return context.WithValue(ctx, contextKey{}, in)
-}
-
-// From returns the invocation of With, or the zero value.
-func From(ctx context.Context) Invocation {
-	in, _ := ctx.Value(contextKey{}).(Invocation)
-	return in
 }

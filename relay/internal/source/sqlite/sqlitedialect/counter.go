@@ -9,7 +9,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/db"
 )
 
-var autoincrement = regexp.MustCompile(`(?i)\bAUTOINCREMENT\b`)
+// Autoincrement matches the definition of a table that never reuses a rowid.
+var Autoincrement = regexp.MustCompile(`(?i)\bAUTOINCREMENT\b`)
 
 // Counter is the highest rowid, unless the key has AUTOINCREMENT.
 func (s sqlite) Counter(ctx context.Context, query db.Query, table, column string) (c db.Counter, err error) {
@@ -19,7 +20,7 @@ func (s sqlite) Counter(ctx context.Context, query db.Query, table, column strin
 	}
 	name, stored := s.Literal(rows[0][0].String), "0"
 	advice := "recreate the table with INTEGER PRIMARY KEY AUTOINCREMENT, and run: "
-	if autoincrement.MatchString(rows[0][1].String) {
+	if Autoincrement.MatchString(rows[0][1].String) {
 		advice, stored = "", "(SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = "+name+")"
 	}
 	c.Raise = func(above int64) diagnosis.Text {
