@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/spelling"
+	"github.com/postrider/postrider/relay/internal/store/tenant"
 )
 
 func doctorCommand(c *cli) *cobra.Command {
@@ -62,7 +63,7 @@ func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
 	if err != nil {
 		return err
 	}
-	o.Namesakes = &store.Namesakes{Entries: c.outbox.shared.Load().Outboxes()}
+	o.Namesakes = &tenant.Namesakes{Entries: c.outbox.shared.Load().Outboxes()}
 	if len(loaded.Outboxes()) > 0 {
 		return c.doctorAll(ctx, loaded, o)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
+	"github.com/postrider/postrider/relay/internal/store/tenant"
 )
 
 // Waits before an outbox is started again after an error that would have ended a process of its own.
@@ -39,7 +40,7 @@ type supervised struct {
 }
 
 // start runs an outbox until it is retired or ctx ends.
-func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *store.Arrivals) *supervised {
+func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *tenant.Arrivals) *supervised {
 	name := outbox.Outbox.Name
 	options := s.o
 	options.Config, options.Logger, options.Notify = &outbox.Config, advice.Invocation{Outbox: name}.Logger(s.o.Logger.With("outbox", name)), nil

@@ -25,6 +25,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
+	"github.com/postrider/postrider/relay/internal/store/tenant"
 )
 
 const (
@@ -146,14 +147,14 @@ func (s *supervisor) reconcile(ctx context.Context, list *roster.Roster) []error
 	defer s.mu.Unlock()
 	unwanted := maps.Clone(s.outboxes)
 	var starting []roster.Outbox
-	arrivals := map[*config.OutboxEntry]*store.Arrivals{}
+	arrivals := map[*config.OutboxEntry]*tenant.Arrivals{}
 	for _, o := range outboxes {
 		switch current := s.outboxes[o.Outbox.Name]; {
 		case o.Vanished && (current == nil || current.tableIsGone()):
 			list.Forget(o)
 		case current == nil:
 			if starting = append(starting, o); o.Entry != nil {
-				arrivals[o.Entry] = cmp.Or(arrivals[o.Entry], &store.Arrivals{Entry: *o.Entry, Locator: verify.Locator})
+				arrivals[o.Entry] = cmp.Or(arrivals[o.Entry], &tenant.Arrivals{Entry: *o.Entry, Locator: verify.Locator})
 				tenant := store.Target{Config: o.Config, Cluster: cluster.New(o.Kafka, &s.logins, nil)}.Sharing(s.shared)
 				arrivals[o.Entry].Tenants = append(arrivals[o.Entry].Tenants, tenant)
 			}

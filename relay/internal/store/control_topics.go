@@ -22,8 +22,8 @@ func askAdmin(ctx context.Context, cfg *Target, limit time.Duration, use func(co
 	return cfg.Cluster.WithClient(ctx, func(client *kgo.Client) error { return use(ctx, kadm.NewClient(client)) }, kgo.RequestRetries(1))
 }
 
-// relayedOutboxes returns the outbox names that have a control topic which this client may see.
-func relayedOutboxes(ctx context.Context, cfg *Target) (names []string, err error) {
+// RelayedOutboxes returns the outbox names that have a control topic which this client may see.
+func RelayedOutboxes(ctx context.Context, cfg *Target) (names []string, err error) {
 	err = askAdmin(ctx, cfg, time.Minute, func(ctx context.Context, admin *kadm.Client) error {
 		topics, err := admin.ListTopics(ctx)
 		for _, topic := range topics.Names() {
@@ -39,8 +39,8 @@ func relayedOutboxes(ctx context.Context, cfg *Target) (names []string, err erro
 	return names, nil
 }
 
-// readLaneBindings returns none if the offsets have expired, or this client may not see them.
-func readLaneBindings(ctx context.Context, cfg *Target) (lanes []progress.Metadata, err error) {
+// ReadLaneBindings returns none if the offsets have expired, or this client may not see them.
+func ReadLaneBindings(ctx context.Context, cfg *Target) (lanes []progress.Metadata, err error) {
 	err = askAdmin(ctx, cfg, time.Minute, func(ctx context.Context, admin *kadm.Client) error {
 		offsets, err := admin.FetchOffsets(ctx, event.ControlTopic(cfg.Outbox.Name))
 		offsets.Each(func(o kadm.OffsetResponse) {

@@ -51,7 +51,7 @@ func CheckDropped(ctx context.Context, cfg *Target) error {
 		defer func() { _ = table.Close() }()
 		return checkParked(ctx, cfg, table)
 	}
-	q, err := openQueue(ctx, options(cfg, Read))
+	q, err := OpenQueue(ctx, cfg, Read)
 	if err != nil {
 		return err
 	}

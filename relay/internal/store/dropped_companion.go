@@ -53,7 +53,7 @@ func checkMissingCompanion(ctx context.Context, cfg *Target) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, earlyCheckTimeout)
 	defer cancel()
-	if missing, _ := table.MissingCompanion(ctx, drivers.Connect, options(cfg, Read)); len(missing) == 0 {
+	if missing, _ := table.MissingCompanion(ctx, drivers.Connect, Options(cfg, Read)); len(missing) == 0 {
 		return nil
 	}
 	return onlyDropped(CheckDropped(ctx, cfg))

@@ -105,7 +105,7 @@ func (p parkedTables) sameOutbox(ctx context.Context, r *dropped.Record) (bool, 
 	case storage == r.Storage || len(r.Rows) == 0:
 		return storage == r.Storage, nil
 	}
-	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(p.cfg, Read))
+	rows, err := table.OpenUnmarked(ctx, drivers.Connect, Options(p.cfg, Read))
 	if unreadable(err) {
 		return false, nil
 	} else if err != nil {

@@ -69,7 +69,7 @@ func (e Erasure) formerlyParked(ctx context.Context, cfg *Target) error {
 	if e.DryRun {
 		role = Read
 	}
-	q, err := openParkedQueue(ctx, options(cfg, role))
+	q, err := openParkedQueue(ctx, Options(cfg, role))
 	if err != nil {
 		return err
 	}

@@ -48,9 +48,9 @@ func (r *LogReader) CheckName(ctx context.Context, log *slog.Logger) error {
 	return logrelay.ErrNoCheckpoint
 }
 
-// awaitFormerName waits until a renamed log-only tenant's former outbox has retired. Its relay would wait too, but as
+// AwaitFormerName waits until a renamed log-only tenant's former outbox has retired. Its relay would wait too, but as
 // for one with wrong settings. Any other error is left for that relay to report.
-func awaitFormerName(ctx context.Context, cfg *Target, log *slog.Logger) error {
+func AwaitFormerName(ctx context.Context, cfg *Target, log *slog.Logger) error {
 	for logged := false; ; logged = true {
 		state, err := readParkedState(ctx, cfg)
 		if err != nil || state.formerName == "" {

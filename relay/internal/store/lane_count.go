@@ -13,19 +13,19 @@ import (
 // It returns cfg itself if nothing changes or Kafka does not say; joining the group then reports any mismatch.
 func WithLanes(ctx context.Context, cfg *Target) *Target {
 	adopted := *cfg
-	if cfg.Relay.Claim == event.ClaimLanes && adopted.AdoptLanes(func() int { return len(controlTopic(ctx, cfg).Partitions) }) {
+	if cfg.Relay.Claim == event.ClaimLanes && adopted.AdoptLanes(func() int { return CountLanes(ctx, cfg) }) {
 		return &adopted
 	}
 	return cfg
 }
 
-// controlTopic returns the zero value if Kafka does not answer.
-func controlTopic(ctx context.Context, cfg *Target) (topic kadm.TopicDetail) {
+// CountLanes returns the partitions of the control topic, or 0 if Kafka does not answer.
+func CountLanes(ctx context.Context, cfg *Target) (lanes int) {
 	_ = askAdmin(ctx, cfg, 5*time.Second, func(ctx context.Context, admin *kadm.Client) error {
 		name := event.ControlTopic(cfg.Outbox.Name)
 		topics, err := admin.ListTopics(ctx, name)
-		topic = topics[name]
+		lanes = len(topics[name].Partitions)
 		return err
 	})
-	return topic
+	return lanes
 }

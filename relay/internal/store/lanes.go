@@ -99,9 +99,9 @@ func intentOf(confirmed bool) lineage.Intent {
 	return lineage.Rebind
 }
 
-// takeProgress marks the rows that the table's relays had published under a former outbox.name, and counts them.
+// TakeProgress marks the rows that the table's relays had published under a former outbox.name, and counts them.
 // formerTable is what the table was called then, or "" if that is not certain.
-func takeProgress(ctx context.Context, cfg *Target, former, formerTable string, q Queue, log *slog.Logger) (marked int, err error) {
+func TakeProgress(ctx context.Context, cfg *Target, former, formerTable string, q Queue, log *slog.Logger) (marked int, err error) {
 	table, err := q.Identity(ctx)
 	if err != nil {
 		return 0, err

@@ -29,8 +29,8 @@ type Location struct {
 	Earlier bool
 }
 
-// waitingStates are those of a row that a relay may still publish.
-var waitingStates = []event.State{event.StateNew, event.StateSending, event.StateFailed, event.StateDead}
+// WaitingStates are those of a row that a relay may still publish.
+var WaitingStates = []event.State{event.StateNew, event.StateSending, event.StateFailed, event.StateDead}
 
 // topicSearch finds the unsent rows whose events are in Kafka.
 type topicSearch struct {
@@ -72,7 +72,7 @@ func (s topicSearch) run(ctx context.Context, kind lineage.Search) error {
 func (s topicSearch) readPages(ctx context.Context, kind lineage.Search, report *searchReport) error {
 	const pageRows = 20_000
 	table := s.q.SQL()
-	f := event.Filter{States: waitingStates, Limit: pageRows}
+	f := event.Filter{States: WaitingStates, Limit: pageRows}
 	for {
 		page, err := table.List(ctx, f)
 		if err != nil || len(page) == 0 {

@@ -16,7 +16,7 @@ func openExclusive(ctx context.Context, cfg *Target, table event.Table, role Rol
 }
 
 func openAs(ctx context.Context, cfg *Target, name string, table event.Table, role Role) (Queue, error) {
-	o := options(cfg, role)
+	o := Options(cfg, role)
 	o.Name, o.Table, o.Claim, o.Lanes = name, table, event.ClaimLanes, 1
 	return openQueue(ctx, o)
 }

@@ -76,7 +76,7 @@ func OpenParked(ctx context.Context, cfg *Target) (*parked.Table, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	return parked.New(pool, options(cfg, Repair)), nil
+	return parked.New(pool, Options(cfg, Repair)), nil
 }
 
 func (l *logOnly) withParked(ctx context.Context, f func(*parked.Table) error) error {
@@ -122,7 +122,7 @@ func (l *logOnly) outboxRows(ctx context.Context) (_ *table.Unmarked, err error)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.rows == nil {
-		l.rows, err = table.OpenUnmarked(ctx, drivers.Connect, options(l.cfg, Read))
+		l.rows, err = table.OpenUnmarked(ctx, drivers.Connect, Options(l.cfg, Read))
 	}
 	return l.rows, err
 }

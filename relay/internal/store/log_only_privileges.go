@@ -69,7 +69,7 @@ func explainHidden(ctx context.Context, cfg *Target, err error) error {
 	if !unreadable(err) && !db.Denied(err) {
 		return err
 	}
-	_, denied := table.Describe(ctx, drivers.Connect, options(cfg, Read))
+	_, denied := table.Describe(ctx, drivers.Connect, Options(cfg, Read))
 	hidden, ok := errors.AsType[*db.HiddenError](denied)
 	if !ok {
 		return err

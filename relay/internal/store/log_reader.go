@@ -169,7 +169,7 @@ func (r *LogReader) storedStates(ctx context.Context) (stored *sqlstore.Admin, r
 	if r.polled != nil {
 		return r.polled.SQL(), func() {}, nil
 	}
-	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(r.cfg, Read))
+	rows, err := table.OpenUnmarked(ctx, drivers.Connect, Options(r.cfg, Read))
 	if err != nil {
 		if setup := diagnosis.As(err); setup != nil && setup.Kind != diagnosis.Unreachable && !table.AboutCompanion(setup) {
 			err = nil // the snapshot reports what it needs

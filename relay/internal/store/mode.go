@@ -108,7 +108,7 @@ func (c *modeChange) proceed() (bool, error) {
 
 // check fails if the configured mode does not fit the table.
 func (c *modeChange) check(ctx context.Context) error {
-	q, err := openQueue(ctx, options(c.cfg, Read))
+	q, err := OpenQueue(ctx, c.cfg, Read)
 	if err != nil {
 		return err
 	}

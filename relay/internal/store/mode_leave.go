@@ -86,7 +86,7 @@ func leaveLogOnly(ctx context.Context, cfg, next *Target, o DropOptions) (Source
 		return res, s.conflict("has no log position, so published rows cannot be told from the others", diagnosis.Say("omit --delete-published"))
 	}
 	if !o.Force {
-		if d.rows, err = table.OpenUnmarked(ctx, drivers.Connect, options(cmp.Or(next, cfg), Read)); err != nil {
+		if d.rows, err = table.OpenUnmarked(ctx, drivers.Connect, Options(cmp.Or(next, cfg), Read)); err != nil {
 			return res, err
 		}
 		defer func() { _ = d.rows.Close() }()

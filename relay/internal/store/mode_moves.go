@@ -49,7 +49,7 @@ func applyMoves(ctx context.Context, next *Target, moves []move, topics map[even
 	if len(moves)+len(topics) == 0 {
 		return nil, nil
 	}
-	o := options(next, Repair)
+	o := Options(next, Repair)
 	o.Name, o.Claim, o.Lanes = "operator command", event.ClaimLanes, 1
 	q, err := openQueue(ctx, o)
 	if err == nil && (!q.KeepsDiscarded() || !q.SQL().KeepsFailed()) { // only a companion can hold the states

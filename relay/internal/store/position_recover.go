@@ -97,8 +97,8 @@ func (r *recovery) takeFormerProgress(ctx context.Context, inherited bool) error
 	if inherited {
 		former := *r.cfg
 		former.Outbox.Name = r.formerName()
-		lanes, err := readLaneBindings(ctx, &former)
-		if transient(err) {
+		lanes, err := ReadLaneBindings(ctx, &former)
+		if Transient(err) {
 			return err
 		}
 		// The name may have been given to an unrelated outbox since, which polls or has moved the checkpoint.
@@ -106,7 +106,7 @@ func (r *recovery) takeFormerProgress(ctx context.Context, inherited bool) error
 			formerTable = lanes[0].Table
 		}
 	}
-	if _, err = takeProgress(ctx, r.cfg, r.formerName(), formerTable, q, r.logger); err != nil && !transient(err) {
+	if _, err = TakeProgress(ctx, r.cfg, r.formerName(), formerTable, q, r.logger); err != nil && !Transient(err) {
 		r.logger.Warn("cannot take over the progress of the former outbox.name; unless this table is a copy, parked events may be published again",
 			"former_outbox", r.formerName(), "error", err)
 		return nil

@@ -37,7 +37,7 @@ func BeforeSnapshot(ctx context.Context, cfg *Target, f func(*sqlstore.Admin) er
 	if started, err := HasQueue(ctx, cfg); err != nil || started {
 		return err
 	}
-	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(cfg, Read))
+	rows, err := table.OpenUnmarked(ctx, drivers.Connect, Options(cfg, Read))
 	if setup := diagnosis.As(err); setup != nil && setup.Kind != diagnosis.Unreachable {
 		return nil // The snapshot reports what it needs.
 	} else if err != nil {

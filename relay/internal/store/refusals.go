@@ -21,7 +21,7 @@ func Refusals(ctx context.Context, cfg *Target, outbox Outbox) (found diagnosis.
 	if m, ok := outbox.(*marked); ok {
 		found, err = m.Refusals(ctx)
 	} else if !cfg.LogOnly() || !cfg.Table().Own {
-		found, err = table.Refusals(ctx, drivers.Connect, options(cfg, Read))
+		found, err = table.Refusals(ctx, drivers.Connect, Options(cfg, Read))
 	}
 	if setup := diagnosis.As(err); setup != nil && setup.Kind != diagnosis.Unreachable {
 		return nil, nil // Opening the table or its log reports that.

@@ -23,7 +23,7 @@ func NewSite(ctx context.Context, cfg *Target, q Queue, search func(context.Cont
 	}
 	polled, columns := markedTable{q.Server(), q, cfg.Table().Name}, q.SQL().Columns
 	o := lineage.Options{
-		Table: polled, Outbox: cfg.Outbox.Name, EventIDPrefix: cfg.Outbox.EventIDPrefix, Addresses: addressesOf(cfg),
+		Table: polled, Outbox: cfg.Outbox.Name, EventIDPrefix: cfg.Outbox.EventIDPrefix, Addresses: AddressesOf(cfg),
 		NoLanes: cfg.Relay.Claim != event.ClaimLanes, LogOnly: cfg.LogOnly(), KeepsSent: q.SQL().KeepsSent(),
 		Receipts: columns.KafkaOffset != "" && columns.CreatedAt != "", Search: search, FindReplays: replayFinder(q),
 	}
@@ -52,7 +52,8 @@ func MemberOptions(cfg *Target, site *lineage.Site) cluster.GroupOptions {
 	return o
 }
 
-func addressesOf(cfg *Target) lineage.Addresses {
+// AddressesOf returns the addresses by which a binding knows the database.
+func AddressesOf(cfg *Target) lineage.Addresses {
 	server, _ := dburl.Locate(cfg.DatabaseURL())
 	known, _ := hostpattern.Parse(cfg.Database.KnownAddresses) // It was checked when the configuration was loaded.
 	return lineage.NewAddresses(server, dburl.Addresses(cfg.DatabaseURL()), known)

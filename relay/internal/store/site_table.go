@@ -68,7 +68,7 @@ func (t markedTable) Row(ctx context.Context, id string) (row *event.EventRow, e
 }
 
 func (t markedTable) Waiting(ctx context.Context) ([]event.EventRow, error) {
-	return t.q.List(ctx, event.Filter{States: waitingStates, Limit: 100})
+	return t.q.List(ctx, event.Filter{States: WaitingStates, Limit: 100})
 }
 
 // isRowID checks an id that comes from Kafka, because a plain table puts it into SQL as it is.
@@ -93,4 +93,9 @@ func (t logOnlyTable) Find(ctx context.Context, w position.Witness) (lineage.Fin
 func (t logOnlyTable) Continues(ctx context.Context, _ position.Witness) (bool, error) {
 	st, err := ShowSource(ctx, t.cfg)
 	return st.State != PositionLost, err
+}
+
+// Continues reports whether q is the table in which a relay saw the witness.
+func Continues(ctx context.Context, q Queue, w position.Witness) (bool, error) {
+	return markedTable{q: q}.Continues(ctx, w)
 }

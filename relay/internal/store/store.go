@@ -81,12 +81,12 @@ type Queue interface {
 // Open connects to the configured outbox once. A server that does not answer is a Diagnosis of kind
 // Unreachable.
 func Open(ctx context.Context, cfg *Target, role Role) (Outbox, error) {
-	return open(ctx, cfg, role, options(cfg, role))
+	return open(ctx, cfg, role, Options(cfg, role))
 }
 
 // Inspect is Open with the role Check for doctor. It records the checks that fail, and goes on as far as it can.
 func Inspect(ctx context.Context, cfg *Target, report *preflight.Report) (Outbox, error) {
-	o := options(cfg, Check)
+	o := Options(cfg, Check)
 	o.Report = report
 	return open(ctx, cfg, Check, o)
 }
@@ -98,7 +98,8 @@ func open(ctx context.Context, cfg *Target, role Role, o event.StoreOptions) (Ou
 	return openMarked(ctx, cfg, role, o)
 }
 
-func options(cfg *Target, role Role) event.StoreOptions {
+// Options returns what the outbox table is opened with.
+func Options(cfg *Target, role Role) event.StoreOptions {
 	o := event.StoreOptions{
 		URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Claim: cfg.Relay.Claim,
 		Lanes: int32(cfg.Relay.Lanes), ReadOnly: role == Read, OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout,
@@ -108,6 +109,11 @@ func options(cfg *Target, role Role) event.StoreOptions {
 		o.Relay = "doctor"
 	}
 	return o
+}
+
+// OpenQueue opens the outbox table as it is, without the checks of its mode.
+func OpenQueue(ctx context.Context, cfg *Target, role Role) (Queue, error) {
+	return openQueue(ctx, Options(cfg, role))
 }
 
 func openQueue(ctx context.Context, o event.StoreOptions) (Queue, error) {
@@ -147,4 +153,10 @@ func orDiscard(logger *slog.Logger) *slog.Logger {
 		return slog.New(slog.DiscardHandler)
 	}
 	return logger
+}
+
+// Transient reports whether an error may end by itself.
+func Transient(err error) bool {
+	setup := diagnosis.As(err)
+	return err != nil && (setup == nil || setup.Kind == diagnosis.Unreachable)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/db/unique"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/tenant"
 )
 
 // checkProtection refuses an outbox whose table a discovering entry also claims, with protection that the outbox lacks.
@@ -26,7 +26,7 @@ func (r *Roster) checkProtection(o *Outbox) error {
 			continue
 		}
 		for _, name := range names {
-			if !store.IsTenant(e.Discover, name) {
+			if !tenant.Selects(e.Discover, name) {
 				continue
 			}
 			other, err := e.Tenant(name)

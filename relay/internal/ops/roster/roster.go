@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/source/db/unique"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/tenant"
 )
 
 // discoveryTimeout is above the time that connecting may take, whose error says more.
@@ -85,7 +85,7 @@ func (r *Roster) Discover(ctx context.Context) {
 func (e *entry) discover(ctx context.Context, works func(string) bool) {
 	ctx, cancel := context.WithTimeout(ctx, discoveryTimeout)
 	defer cancel()
-	found, err := store.Tenants(ctx, e.OutboxEntry, func(name string) bool {
+	found, err := tenant.Discover(ctx, e.OutboxEntry, func(name string) bool {
 		o := e.tenants[name]
 		return works != nil && o != nil && !o.NoTable && (o.err != nil || works(o.Outbox.Name))
 	})
@@ -98,7 +98,7 @@ func (e *entry) discover(ctx context.Context, works func(string) bool) {
 	now := map[string]*Outbox{}
 	if ctx.Err() != nil { // the list is incomplete
 		maps.Copy(now, e.tenants)
-	} else if !slices.ContainsFunc(found, func(t store.Tenant) bool { return t.HasTable }) {
+	} else if !slices.ContainsFunc(found, func(t tenant.Tenant) bool { return t.HasTable }) {
 		for name, o := range e.tenants {
 			if !o.NoTable {
 				now[name], o.Vanished = o, true

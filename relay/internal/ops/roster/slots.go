@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/tenant"
 )
 
 // AbandonedSlots returns the replication slots that dropped tenants and tables have left in the databases of the
@@ -27,7 +27,7 @@ func (r *Roster) AbandonedSlots(ctx context.Context) (slots []pgdialect.Slot) {
 	}
 	slices.Sort(urls)
 	for _, url := range slices.Compact(urls) {
-		found, _ := store.AbandonedSlots(ctx, url)
+		found, _ := tenant.AbandonedSlots(ctx, url)
 		slots = append(slots, found...)
 	}
 	return slots

@@ -1,4 +1,4 @@
-package store
+package tenant
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/table"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
@@ -50,8 +51,8 @@ type Namesakes struct {
 
 // Find leaves out a table that this user cannot read with the outbox's mapping, or that had a row marked within maxAge.
 // complete is false if there were too many to inspect.
-func (n *Namesakes) Find(ctx context.Context, cfg *Target, query db.Query, maxAge time.Duration) (found []Namesake, complete bool, err error) {
-	o := options(cfg, Read)
+func (n *Namesakes) Find(ctx context.Context, cfg *store.Target, query db.Query, maxAge time.Duration) (found []Namesake, complete bool, err error) {
+	o := store.Options(cfg, store.Read)
 	engine := db.EngineOf(o.URL)
 	schema, name := splitTable(o.Table.Name)
 	parked := parkedname.Of([]string{name}, "_parked")[0]
@@ -102,7 +103,7 @@ func covers(e config.OutboxEntry, address, schema, name string) bool {
 		return false
 	case e.Discover.Schemas != "" || e.Discover.Databases != "" && !isPostgres:
 		e.Discover.Except = ""
-		return placeOf(e.StoreURL()) == placeOf(address) && IsTenant(e.Discover, schema)
+		return placeOf(e.StoreURL()) == placeOf(address) && Selects(e.Discover, schema)
 	case e.Discover.Databases == "" && placeOf(e.StoreURL()) != placeOf(address):
 		return false
 	case listedSchema != "":

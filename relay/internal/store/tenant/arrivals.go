@@ -1,4 +1,4 @@
-package store
+package tenant
 
 import (
 	"context"
@@ -9,16 +9,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Arrivals is the tenants of one entry that were discovered together. A tenant's outbox.name is new whenever its own
 // name is, so the binding in Kafka cannot tell a new tenant from a renamed or a copied one. Their tables can.
 type Arrivals struct {
 	Entry   config.OutboxEntry
-	Tenants []*Target
-	Locator func(*Target) Locator
+	Tenants []*store.Target
+	Locator func(*store.Target) store.Locator
 
 	mu      sync.Mutex
 	pending map[string]error // why a newcomer is not admitted yet, by outbox name; nil before the first attempt
@@ -33,15 +33,15 @@ const firstAttempt = 15 * time.Second
 
 // Admit must succeed before a tenant joins its group. It gives a renamed tenant the progress of its former name, and
 // binds a copy so that it is refused. The first call does so for all, because a relay may delete an original's rows.
-func (a *Arrivals) Admit(ctx context.Context, tenant *Target, log *slog.Logger) error {
+func (a *Arrivals) Admit(ctx context.Context, tenant *store.Target, log *slog.Logger) error {
 	if a.Entry.LogOnly() { // Its table knows its former name, and its relay stops.
-		return awaitFormerName(ctx, tenant, log)
+		return store.AwaitFormerName(ctx, tenant, log)
 	}
 	pending, err := a.admitAll(ctx, tenant.Outbox.Name, log)
 	if !pending || err != nil {
 		return err
 	}
-	if err = a.compare(ctx, []*Target{tenant}, log)[tenant.Outbox.Name]; err == nil {
+	if err = a.compare(ctx, []*store.Target{tenant}, log)[tenant.Outbox.Name]; err == nil {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		delete(a.pending, tenant.Outbox.Name)
@@ -54,14 +54,14 @@ func (a *Arrivals) admitAll(ctx context.Context, outbox string, log *slog.Logger
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.pending == nil {
-		relayed, err := relayedOutboxes(ctx, a.Tenants[0])
+		relayed, err := store.RelayedOutboxes(ctx, a.Tenants[0])
 		if err != nil {
 			return false, err
 		}
 		a.others = a.tenantsAmong(relayed)
 		ctx, cancel := context.WithTimeout(ctx, firstAttempt)
 		defer cancel()
-		a.pending = a.compare(ctx, slices.DeleteFunc(slices.Clone(a.Tenants), func(cfg *Target) bool {
+		a.pending = a.compare(ctx, slices.DeleteFunc(slices.Clone(a.Tenants), func(cfg *store.Target) bool {
 			return len(a.others) == 0 || slices.Contains(relayed, cfg.Outbox.Name)
 		}), log)
 	}
@@ -69,7 +69,7 @@ func (a *Arrivals) admitAll(ctx context.Context, outbox string, log *slog.Logger
 }
 
 // compare returns an error for each of the tenants that it could not decide on.
-func (a *Arrivals) compare(ctx context.Context, tenants []*Target, log *slog.Logger) map[string]error {
+func (a *Arrivals) compare(ctx context.Context, tenants []*store.Target, log *slog.Logger) map[string]error {
 	failed := map[string]error{}
 	var newcomers []*newcomer
 	for _, cfg := range tenants {
@@ -93,11 +93,11 @@ func (a *Arrivals) relate(ctx context.Context, newcomers []*newcomer, log *slog.
 	}
 	everyTenant := a.Entry
 	everyTenant.Discover.Except = ""
-	existing, err := Tenants(ctx, everyTenant, func(string) bool { return false })
+	existing, err := Discover(ctx, everyTenant, func(string) bool { return false })
 	if err != nil {
 		return err
 	}
-	var gone, present []*Target
+	var gone, present []*store.Target
 	for _, name := range a.others {
 		other, err := a.Entry.Tenant(name)
 		if err != nil {
@@ -109,8 +109,8 @@ func (a *Arrivals) relate(ctx context.Context, newcomers []*newcomer, log *slog.
 			gone = append(gone, a.Tenants[0].Sibling(&other.Config))
 		} else if other, err = a.Entry.Tenant(existing[i].Name); err == nil {
 			present = append(present, a.Tenants[0].Sibling(&other.Config))
-			if newcomers, err = refuseCopies(ctx, a.Tenants[0].Sibling(&other.Config), newcomers, log); transient(err) {
-				return err
+			if newcomers, err = refuseCopies(ctx, a.Tenants[0].Sibling(&other.Config), newcomers, log); store.Transient(err) {
+				return err // Any other is a fault of that tenant, which its relay reports.
 			}
 		}
 	}
@@ -123,12 +123,6 @@ func (a *Arrivals) relate(ctx context.Context, newcomers []*newcomer, log *slog.
 		}
 	}
 	return nil
-}
-
-// transient reports whether an error may end by itself. Any other is a fault of another tenant, which its relay reports.
-func transient(err error) bool {
-	setup := diagnosis.As(err)
-	return err != nil && (setup == nil || setup.Kind == diagnosis.Unreachable)
 }
 
 // tenantsAmong returns the tenant names that the entry turns into these outbox names.

@@ -1,4 +1,4 @@
-package store
+package tenant
 
 import (
 	"bytes"
@@ -15,26 +15,27 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/progress"
 	"github.com/postrider/postrider/relay/internal/source/db/position"
 	"github.com/postrider/postrider/relay/internal/source/lineage"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // newcomer is a tenant that has never been relayed under its present name.
 type newcomer struct {
-	cfg    *Target
+	cfg    *store.Target
 	unsent []event.EventRow // the oldest ones, with their payloads
 	oldest time.Time        // when the oldest row was created; zero if the table does not say
 	// renamed is set once it has taken over the progress of a tenant that is gone.
 	renamed bool
 }
 
-func inspectNewcomer(ctx context.Context, cfg *Target) (n *newcomer, err error) {
+func inspectNewcomer(ctx context.Context, cfg *store.Target) (n *newcomer, err error) {
 	const sampleRows, sampleBytes = 100, 1 << 20
 	n = &newcomer{cfg: cfg}
-	q, err := openQueue(ctx, options(cfg, Read))
+	q, err := store.OpenQueue(ctx, cfg, store.Read)
 	if err != nil {
 		return n, err
 	}
 	defer func() { _ = q.Close() }()
-	unsent, err := q.List(ctx, event.Filter{States: waitingStates, Limit: sampleRows})
+	unsent, err := q.List(ctx, event.Filter{States: store.WaitingStates, Limit: sampleRows})
 	if err != nil || len(unsent) == 0 {
 		return n, err
 	}
@@ -42,7 +43,7 @@ func inspectNewcomer(ctx context.Context, cfg *Target) (n *newcomer, err error) 
 		return n, err
 	}
 	var size int64
-	return n, q.SQL().ReadRows(ctx, RowIDs(unsent), func(row *event.EventRow) error {
+	return n, q.SQL().ReadRows(ctx, store.RowIDs(unsent), func(row *event.EventRow) error {
 		if size < sampleBytes {
 			n.unsent, size = append(n.unsent, *row), size+row.Size()
 		}
@@ -51,8 +52,8 @@ func inspectNewcomer(ctx context.Context, cfg *Target) (n *newcomer, err error) 
 }
 
 // refuseCopies binds each newcomer that shares an unsent event with the original, and returns the others.
-func refuseCopies(ctx context.Context, original *Target, newcomers []*newcomer, log *slog.Logger) (rest []*newcomer, err error) {
-	q, err := openQueue(ctx, options(original, Read))
+func refuseCopies(ctx context.Context, original *store.Target, newcomers []*newcomer, log *slog.Logger) (rest []*newcomer, err error) {
+	q, err := store.OpenQueue(ctx, original, store.Read)
 	if err != nil {
 		return newcomers, err
 	}
@@ -63,7 +64,7 @@ func refuseCopies(ctx context.Context, original *Target, newcomers []*newcomer, 
 	}
 	for _, n := range newcomers {
 		var copied bool
-		err := q.SQL().ReadRows(ctx, RowIDs(n.unsent), func(row *event.EventRow) error {
+		err := q.SQL().ReadRows(ctx, store.RowIDs(n.unsent), func(row *event.EventRow) error {
 			id := strings.TrimPrefix(row.ID, original.Outbox.EventIDPrefix)
 			copied = copied || slices.ContainsFunc(n.unsent, func(own event.EventRow) bool {
 				return own.Row == row.Row && strings.TrimPrefix(own.ID, n.cfg.Outbox.EventIDPrefix) == id &&
@@ -89,7 +90,7 @@ const searchTopicsFor = 10 * time.Second
 // refuseIfPublished binds a newcomer as a copy if another tenant has published one of its unsent events. That finds
 // the copies whose original has since deleted the rows. The search needs ACLs that a relay may lack, and a failure
 // risks only duplicates, so it does not hold the tenant back.
-func (n *newcomer) refuseIfPublished(ctx context.Context, others []*Target, locator func(*Target) Locator, log *slog.Logger) error {
+func (n *newcomer) refuseIfPublished(ctx context.Context, others []*store.Target, locator func(*store.Target) store.Locator, log *slog.Logger) error {
 	deletes := n.cfg.Table().AfterSend == "delete"
 	pruned := n.cfg.Retention.Sent > 0 && time.Since(n.unsent[0].CreatedAt) > n.cfg.Retention.Sent
 	if n.renamed || !deletes && !pruned {
@@ -115,7 +116,7 @@ func (n *newcomer) refuseIfPublished(ctx context.Context, others []*Target, loca
 		if err != nil {
 			log.Debug("cannot check whether another tenant has published a new tenant's events", "tenant_outbox", n.cfg.Outbox.Name, "error", err)
 		}
-		if slices.ContainsFunc(found, func(l Location) bool { return l.Receipt != nil }) {
+		if slices.ContainsFunc(found, func(l store.Location) bool { return l.Receipt != nil }) {
 			return n.bindAsCopy(ctx, "another tenant's table", log)
 		}
 	}
@@ -124,11 +125,11 @@ func (n *newcomer) refuseIfPublished(ctx context.Context, others []*Target, loca
 
 // bindAsCopy records the finding in Kafka, where it outlasts the original's rows. lanes reset replaces it.
 func (n *newcomer) bindAsCopy(ctx context.Context, original string, log *slog.Logger) error {
-	if len(controlTopic(ctx, n.cfg).Partitions) > 0 { // Another process has been faster.
+	if store.CountLanes(ctx, n.cfg) > 0 { // Another process has been faster.
 		return nil
 	}
 	site := lineage.NewSite(original, lineage.Options{Outbox: n.cfg.Outbox.Name})
-	group, err := n.cfg.Cluster.Group(conn.Options{Logger: log}, GroupOptions(n.cfg, site))
+	group, err := n.cfg.Cluster.Group(conn.Options{Logger: log}, store.GroupOptions(n.cfg, site))
 	if err != nil {
 		return err
 	}
@@ -142,16 +143,16 @@ func (n *newcomer) bindAsCopy(ctx context.Context, original string, log *slog.Lo
 }
 
 // followRenames marks the events that a newcomer's table had published under the name of a tenant that is gone.
-func followRenames(ctx context.Context, gone []*Target, newcomers []*newcomer, log *slog.Logger) error {
+func followRenames(ctx context.Context, gone []*store.Target, newcomers []*newcomer, log *slog.Logger) error {
 	if len(newcomers) == 0 {
 		return nil
 	}
 	for _, former := range gone {
-		lanes, err := readLaneBindings(ctx, former)
+		lanes, err := store.ReadLaneBindings(ctx, former)
 		if err != nil {
 			return err
 		}
-		addresses := addressesOf(former)
+		addresses := store.AddressesOf(former)
 		lanes = slices.DeleteFunc(lanes, func(l progress.Metadata) bool {
 			return l.Origin == nil || l.At == 0 || !addresses.In(l.Origin.Addresses)
 		})
@@ -166,14 +167,14 @@ func followRenames(ctx context.Context, gone []*Target, newcomers []*newcomer, l
 
 // succeed takes the former tenant's progress unless something shows that its table was another one. Event ids may
 // repeat between tenants, and a wrong mark would lose an event.
-func (n *newcomer) succeed(ctx context.Context, former *Target, lanes []progress.Metadata, log *slog.Logger) error {
+func (n *newcomer) succeed(ctx context.Context, former *store.Target, lanes []progress.Metadata, log *slog.Logger) error {
 	existed := func(l progress.Metadata) bool { return n.oldest.Before(time.UnixMilli(l.At)) }
 	if !slices.ContainsFunc(lanes, existed) {
 		return nil
 	}
 	renamed := *n.cfg
 	renamed.Outbox.EventIDPrefix = former.Outbox.EventIDPrefix
-	q, err := openQueue(ctx, options(&renamed, Relay))
+	q, err := store.OpenQueue(ctx, &renamed, store.Relay)
 	if err != nil {
 		return err
 	}
@@ -185,7 +186,7 @@ func (n *newcomer) succeed(ctx context.Context, former *Target, lanes []progress
 	var witnessed, found bool
 	for _, l := range lanes {
 		if l.Origin.Last != (position.Witness{}) && !found {
-			if found, err = (markedTable{q: q}).Continues(ctx, l.Origin.Last); err != nil {
+			if found, err = store.Continues(ctx, q, l.Origin.Last); err != nil {
 				return err
 			}
 			witnessed = true
@@ -195,7 +196,7 @@ func (n *newcomer) succeed(ctx context.Context, former *Target, lanes []progress
 	if !found && (witnessed && q.SQL().KeepsSent() || !olderThanProgress) {
 		return nil
 	}
-	marked, err := takeProgress(ctx, &renamed, former.Outbox.Name, lanes[0].Table, q, log)
+	marked, err := store.TakeProgress(ctx, &renamed, former.Outbox.Name, lanes[0].Table, q, log)
 	if setup := diagnosis.As(err); setup != nil && setup.Kind == diagnosis.Permission {
 		log.Warn("the tenant seems to be renamed, but its former progress cannot be read; events may be published again", "tenant_outbox", n.cfg.Outbox.Name, "error", err)
 		return nil

@@ -1,4 +1,4 @@
-package store
+package tenant
 
 import (
 	"context"
@@ -9,14 +9,15 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/drivers"
 	"github.com/postrider/postrider/relay/internal/source/table"
 	"github.com/postrider/postrider/relay/internal/source/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // CreatedSinceStart reports whether every row of a log-only tenant is newer than the first start of another tenant of
 // the entry. The tenant was then created while no relay was running, and nobody has published its rows.
-func (a *Arrivals) CreatedSinceStart(ctx context.Context, tenant *Target) bool {
+func (a *Arrivals) CreatedSinceStart(ctx context.Context, tenant *store.Target) bool {
 	a.since.Do(func() {
 		for _, other := range a.Tenants {
-			table, err := OpenParked(ctx, other)
+			table, err := store.OpenParked(ctx, other)
 			if err != nil {
 				continue
 			}
@@ -29,7 +30,7 @@ func (a *Arrivals) CreatedSinceStart(ctx context.Context, tenant *Target) bool {
 	if a.started.IsZero() {
 		return false
 	}
-	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(tenant, Read))
+	rows, err := table.OpenUnmarked(ctx, drivers.Connect, store.Options(tenant, store.Read))
 	if err != nil { // A snapshot would fail too.
 		return false
 	}

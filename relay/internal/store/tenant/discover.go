@@ -1,4 +1,5 @@
-package store
+// Package tenant discovers the tenants of an entry of outboxes, and tells a new one from a renamed or a copied one.
+package tenant
 
 import (
 	"context"
@@ -13,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/source/db/dburl"
 	"github.com/postrider/postrider/relay/internal/source/postgres/pgdialect"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Tenant is a schema or database that matches a pattern.
@@ -32,9 +34,9 @@ const (
 	sqliteHasTable = `SELECT '', EXISTS (SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE)`
 )
 
-// Tenants lists what an entry's pattern matches. A database for which known is true is taken to have the table,
+// Discover lists what an entry's pattern matches. A database for which known is true is taken to have the table,
 // which saves connecting to it.
-func Tenants(ctx context.Context, e config.OutboxEntry, known func(name string) bool) (tenants []Tenant, err error) {
+func Discover(ctx context.Context, e config.OutboxEntry, known func(name string) bool) (tenants []Tenant, err error) {
 	url := e.StoreURL()
 	parts, _ := outbox.SplitTable(e.Outbox.Table) // checked when the configuration was loaded
 	table := parts[len(parts)-1]
@@ -69,8 +71,8 @@ func Tenants(ctx context.Context, e config.OutboxEntry, known func(name string) 
 	return tenants, err
 }
 
-// IsTenant reports whether an entry would discover a schema or database of this name.
-func IsTenant(d config.Discover, name string) bool { return selector(d)(name) }
+// Selects reports whether an entry would discover a schema or database of this name.
+func Selects(d config.Discover, name string) bool { return selector(d)(name) }
 
 func selector(d config.Discover) func(name string) bool {
 	pattern, except := wildcards(d.Schemas+d.Databases), wildcards(strings.Split(d.Except, ",")...)
@@ -82,7 +84,7 @@ func AbandonedSlots(ctx context.Context, url string) ([]pgdialect.Slot, error) {
 	if db.EngineOf(url) != outbox.Postgres {
 		return nil, nil
 	}
-	pool, err := OpenDatabase(ctx, url, false)
+	pool, err := store.OpenDatabase(ctx, url, false)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +103,7 @@ func wildcards(patterns ...string) *regexp.Regexp {
 }
 
 func queryTenants(ctx context.Context, url, query string, args ...any) (tenants []Tenant, err error) {
-	pool, err := OpenDatabase(ctx, url, false)
+	pool, err := store.OpenDatabase(ctx, url, false)
 	if err != nil {
 		return nil, err
 	}
