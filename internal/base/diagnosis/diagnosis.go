@@ -51,7 +51,9 @@ type Diagnosis struct {
 // New returns a problem of this kind. Say, Run, SQL and Then add its fix:
 //
 //	diagnosis.NotFound.New("table "+name, "does not exist").Say("create it: ").Run("postrider schema apply")
-func (k Kind) New(thing, reason string) *Diagnosis { return &Diagnosis{Kind: k, Thing: thing, Reason: reason} }
+func (k Kind) New(thing, reason string) *Diagnosis {
+	return &Diagnosis{Kind: k, Thing: thing, Reason: reason}
+}
 
 // New returns an error that names no thing, for a caller that does. See Split.
 func New(reason, fix string) error { return &Diagnosis{Reason: reason, Fix: Say(fix)} }

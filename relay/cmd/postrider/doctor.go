@@ -14,9 +14,9 @@ import (
 	"github.com/postrider/postrider/relay/internal/event/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/tenant"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/internal/text/spelling"
-	"github.com/postrider/postrider/relay/internal/store/tenant"
 )
 
 func doctorCommand(c *cli) *cobra.Command {

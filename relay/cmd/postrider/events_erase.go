@@ -91,7 +91,8 @@ func (c *cli) erase(ctx context.Context, cfg *store.Target, outbox store.Outbox,
 		left := diagnosis.Conflict.New("events erase", "incomplete, because of the rows and files that are listed as remaining").
 			Say("resolve them, and repeat the command")
 		if res.Unsettled {
-			left.Fix = diagnosis.Say("let a relay send the unsent events, or give up dead and scheduled ones: ").Run("postrider events discard EVENT_ID --reason TEXT").Say("\nthen repeat the command")
+			left.Fix = diagnosis.Say("let a relay send the unsent events, or give up dead and scheduled ones: ").Run("postrider events discard EVENT_ID --reason TEXT").
+				Say("\nthen repeat the command")
 		}
 		err = left
 	}

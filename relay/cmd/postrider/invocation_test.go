@@ -151,7 +151,7 @@ func TestEveryCommandThatReadsTheConfigurationIsCompleted(t *testing.T) {
 		if regexp.MustCompile(`^(config init|keys|demo|dev|version|completion|help)`).MatchString(commandName(cmd)) {
 			want = cmd.CommandPath()
 		}
-		assert.Equal(t, want, c.suggest(diagnosis.Say(cmd.CommandPath())))
+		assert.Equal(t, want, c.suggest(diagnosis.Run(cmd.CommandPath())))
 	}
 }
 

@@ -36,7 +36,8 @@ func pruneCommand(c *cli) *cobra.Command {
 
 func (c *cli) pruneOutbox(ctx context.Context, cfg *store.Target, outbox store.Outbox, dryRun, confirmed bool) error {
 	if cfg.Retention.Sent == 0 && cfg.Retention.Dead == 0 {
-		return diagnosis.Usage.New("retention", "is not configured").Say("set retention.sent or retention.dead; to count what a week's retention would delete, add --dry-run --set retention.sent=7d")
+		return diagnosis.Usage.New("retention", "is not configured").
+			Say("set retention.sent or retention.dead; to count what a week's retention would delete, add --dry-run --set retention.sent=7d")
 	}
 	pruner, err := outbox.Pruner(ctx, store.PruneOptions{Logger: c.logger(&cfg.Config), Find: verify.Finder(cfg)})
 	if err != nil {

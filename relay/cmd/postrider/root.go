@@ -119,7 +119,7 @@ func unknownCommand(parent *cobra.Command, name string) *diagnosis.Diagnosis {
 		err.Thing = name
 	}
 	if near := parent.SuggestionsFor(name); len(near) > 0 {
-		err.Fix = diagnosis.Say("did you mean " + parent.CommandPath() + " " + strings.Join(near, " or ") + "?")
+		err.Fix = diagnosis.Say("did you mean ").Run(parent.CommandPath() + " " + strings.Join(near, " or ")).Say("?")
 	}
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -287,11 +288,11 @@ func schemaStatus(c *cli) *cobra.Command {
 			if err != nil || state.Complete() {
 				return err
 			}
-			var flags string
+			apply := diagnosis.Run("postrider schema apply")
 			for _, part := range only {
-				flags += " --only " + string(part)
+				apply[0].Text += " --only " + string(part)
 			}
-			c.advise(diagnosis.Say("the schema is incomplete; next: ").Run("postrider schema apply" + flags))
+			c.advise(diagnosis.Say("the schema is incomplete; next: ").Then(apply))
 			if d == outbox.MySQL || d == outbox.MariaDB {
 				c.talk("tables on which this user has no privilege also show as missing; if so, check as their owner")
 			}
@@ -344,7 +345,7 @@ func schemaError(err error) error {
 	var payload *schema.PayloadError
 	setup := func(kind diagnosis.Kind, cause error) *diagnosis.Diagnosis {
 		reason, fix, _ := strings.Cut(cause.Error(), "\n")
-		return kind.New("schema", reason).Wrap(cause).Say(fix)
+		return kind.New("schema", reason).Wrap(cause).Then(advice.Parse(fix)) // The library's public errors have no steps.
 	}
 	switch {
 	case diagnosis.As(err) != nil:
@@ -358,9 +359,7 @@ func schemaError(err error) error {
 	case errors.As(err, &conflict):
 		return setup(diagnosis.Conflict, conflict)
 	case errors.As(err, &incomplete):
-		refused, repair := setup(diagnosis.Conflict, incomplete), strings.Join(incomplete.Fix, "; ")
-		refused.Fix = diagnosis.Say(strings.TrimSuffix(refused.Fix.String(), repair)).SQL(repair)
-		return refused
+		return setup(diagnosis.Conflict, incomplete)
 	case errors.As(err, &payload):
 		return setup(diagnosis.Conflict, payload)
 	case errors.Is(err, schema.ErrNotPartitioned):

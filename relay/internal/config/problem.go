@@ -83,7 +83,9 @@ func (p Problem) Message() diagnosis.Text {
 func (p Problem) Error() string { return p.Message().String() }
 
 // Equal reports whether two problems are the same.
-func (p Problem) Equal(other Problem) bool { return p.Where == other.Where && p.Diagnosis.Error() == other.Diagnosis.Error() }
+func (p Problem) Equal(other Problem) bool {
+	return p.Where == other.Where && p.Diagnosis.Error() == other.Diagnosis.Error()
+}
 
 // Problems is every problem of a configuration, in the order of the sources. As an error it is one
 // line a problem.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/console/journal"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 const (
@@ -151,7 +152,7 @@ func (js *jobs) start(id, actor, reason string, log *slog.Logger) (job, error) {
 		js.wg.Go(func() { js.keepReporting(ctx, j) })
 		out, err := js.run(ctx, p, j)
 		end := js.finish(ctx, p, j, out, err)
-		log.Info("console job ended", "state", end.State, "events", end.Done, "remaining", end.Remaining, "canceled_by", end.CanceledBy, "error", end.Error)
+		log.Info("console job ended", "state", end.State, "events", end.Done, "remaining", end.Remaining, "canceled_by", end.CanceledBy, "error", advice.Parse(end.Error))
 		effort := journal.Once
 		if p.shared { // without this report, the other relays would show the job as stopped
 			effort = journal.Persist

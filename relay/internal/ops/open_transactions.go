@@ -146,5 +146,6 @@ func (t OpenTransaction) Fix() diagnosis.Text {
 	if t.id == "" {
 		fix += "to see its id, run this again as a user with Read on the topic and Describe on all transactional ids (Kafka 3.0 or later)\n"
 	}
-	return diagnosis.Say(fix + "if it outlasts that timeout, abort it only if this lists it: ").Run(fmt.Sprintf("kafka-transactions.sh --bootstrap-server %s find-hanging --topic %s --partition %d", shellquote.Word(cmp.Or(t.broker, "BROKER")), t.Topic, t.Partition))
+	return diagnosis.Say(fix + "if it outlasts that timeout, abort it only if this lists it: ").
+		Run(fmt.Sprintf("kafka-transactions.sh --bootstrap-server %s find-hanging --topic %s --partition %d", shellquote.Word(cmp.Or(t.broker, "BROKER")), t.Topic, t.Partition))
 }

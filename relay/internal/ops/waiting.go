@@ -71,7 +71,9 @@ func describeClaim(ctx context.Context, cfg *config.Config, store store.Outbox, 
 	if len(expired) == 0 {
 		return &Waiting{Reason: "claimed", Message: diagnosis.Say(fmt.Sprintf("claimed by a relay; a claim expires after %s", cfg.Relay.ClaimTimeout))}, nil
 	}
-	return &Waiting{Reason: "claimed", ClaimExpired: true, Message: diagnosis.Say(fmt.Sprintf("its claim has expired after %s, and it is waiting for a relay to reclaim it; if this lasts, see ", cfg.Relay.ClaimTimeout)).Run("postrider status").Say(" and the relay's log")}, nil
+	return &Waiting{Reason: "claimed", ClaimExpired: true, Message: diagnosis.Say(fmt.Sprintf("its claim has expired after %s, and it is waiting for a relay to reclaim it; if this lasts, see ", cfg.Relay.ClaimTimeout)).
+		Run("postrider status").
+		Say(" and the relay's log")}, nil
 }
 
 func blockingEvent(ctx context.Context, cfg *config.Config, store store.Outbox, row *event.EventRow) (*event.EventRow, error) {

@@ -24,10 +24,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/record"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/tenant"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/task/attempts"
 	"github.com/postrider/postrider/relay/internal/text/advice"
-	"github.com/postrider/postrider/relay/internal/store/tenant"
 )
 
 // Options is what Run needs beside the configuration.
@@ -63,7 +63,7 @@ type app struct {
 
 	// The supervisor or an embedding service sets these.
 	claimTable     func(context.Context, store.Queue) (release func(), err error) // It fails if another outbox has the table.
-	arrivals       *tenant.Arrivals                                                // It is set for a discovered tenant.
+	arrivals       *tenant.Arrivals                                               // It is set for a discovered tenant.
 	wake           wakeups
 	woken          *atomic.Bool // It is true once the service has called Wake.
 	host           *host

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/observe/endpoints"
@@ -31,7 +32,7 @@ func consoleProblems(l *config.Loaded) (problems config.Problems) {
 		{"http.auth.proxy.addresses", l.HTTP.Auth.Proxy.Addresses},
 	} {
 		if s.value != "" {
-			problems = append(problems, config.Problem{Where: l.Origin(s.key), Key: s.key, Reason: noConsole, Next: "remove the setting, or build without the tag"})
+			problems = append(problems, config.ProblemAt(l.Origin(s.key), s.key, noConsole, diagnosis.Say("remove the setting, or build without the tag")))
 		}
 	}
 	return problems

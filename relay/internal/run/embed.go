@@ -86,7 +86,7 @@ func (e *Embedded) Run(ctx context.Context) error {
 		return errors.New("the relay is already running; wait for Run to return before calling it again")
 	}
 	defer e.running.Store(false)
-	err := completeError(e.host.invocation, e.run(ctx))
+	err := completeError(e.host.invocation, e.run(ctx), diagnosis.Message)
 	e.host.ended(err)
 	return err
 }

@@ -59,8 +59,11 @@ func classifySetting(key, value string) (needed, secret bool) {
 	return false, false
 }
 
+// inStatusWords gives the steps of a probe's error, which repeats the status document.
+func inStatusWords(err error) diagnosis.Text { return advice.Parse(err.Error()) }
+
 // completeError completes the commands in an error's message, and in the Fix of its Diagnosis.
-func completeError(in advice.Invocation, err error) error {
+func completeError(in advice.Invocation, err error, message func(error) diagnosis.Text) error {
 	if err == nil {
 		return nil
 	}
@@ -70,13 +73,14 @@ func completeError(in advice.Invocation, err error) error {
 		}
 		return text
 	}
-	completed := &completedError{text: complete(diagnosis.Message(err)).String(), causes: []error{err}}
+	completed := &completedError{text: complete(message(err)).String(), causes: []error{err}}
 	if completed.text == err.Error() {
 		return err
 	}
 	if setup := diagnosis.As(err); setup != nil {
 		adapted := *setup // Some errors are shared between outboxes.
-		adapted.Fix = complete(setup.Fix)
+		reason := message(&diagnosis.Diagnosis{Reason: setup.Reason, Err: setup.Err})
+		adapted.Reason, adapted.Fix = in.Complete(reason).String(), complete(setup.Fix)
 		if setup.Error() == err.Error() {
 			return &adapted
 		}

@@ -25,7 +25,7 @@ func (e *Embedded) Ready() error {
 	if f := e.host.unresolved(run); f != nil {
 		return f.err
 	}
-	return completeError(e.host.invocation, run.Ready())
+	return completeError(e.host.invocation, run.Ready(), inStatusWords)
 }
 
 // Handler returns what the listener of http.listen serves.
@@ -80,7 +80,7 @@ func (h *host) unresolved(run *hostedRun) *runFailure {
 		return nil
 	}
 	const again = "\nit is starting again: "
-	starting = completeError(h.invocation, starting)
+	starting = completeError(h.invocation, starting, inStatusWords)
 	return &runFailure{fmt.Errorf("%w"+again+"%w", f.err, starting), f.public + again + starting.Error()}
 }
 

@@ -45,7 +45,7 @@ func TestAwait_NoLineAfterTheAnswer(t *testing.T) {
 		{slowAnswer - 1, nil, nil},
 		{slowAnswer + 1, nil, []string{"waiting for the database", "connected to the database"}},
 		{slowAnswer + 1, errors.New("no such table"), []string{"waiting for the database"}},
-		{1, &diagnosis.Diagnosis{Kind: diagnosis.Unreachable}, []string{"waiting for the database", "connected to the database"}},
+		{1, &diagnosis.Diagnosis{Kind: diagnosis.Unreachable, Reason: "is down"}, []string{"waiting for the database", "connected to the database"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log relaytest.SlowLog

@@ -12,9 +12,9 @@ import (
 	"github.com/postrider/postrider/relay/internal/observe/condition"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/tenant"
 	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
-	"github.com/postrider/postrider/relay/internal/store/tenant"
 )
 
 // Waits before an outbox is started again after an error that would have ended a process of its own.

@@ -24,8 +24,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/store/tenant"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (

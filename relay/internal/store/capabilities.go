@@ -39,7 +39,8 @@ type capability struct {
 
 var capabilities = [...]capability{
 	RetryOrDiscard: {operation: "`events retry`, `events discard`", needs: "a status column, a companion table or a parked table",
-		fix:     diagnosis.Say("create the companion table and restart the relays: ").Run("postrider schema apply").Say("\nor restart the relays to retry every event; deleting a row loses its event for good"),
+		fix: diagnosis.Say("create the companion table and restart the relays: ").Run("postrider schema apply").
+			Say("\nor restart the relays to retry every event; deleting a row loses its event for good"),
 		byTable: func(_ *config.Config, t *sqlstore.Admin) bool { return t.KeepsFailed() }},
 	Redirect: {operation: "`events retry --to-topic`", needs: "a topic column, a `last_error` column, a companion table or a parked table",
 		fix: diagnosis.Say("correct topic or routes in the configuration, restart the relays, then retry the events"),

@@ -85,7 +85,7 @@ func dropRefusal(table, states, consequence string, fix diagnosis.Text) error {
 		Say("if no event was " + states + " when it was dropped, nothing is lost; stop all relays and run: ").Run("postrider lanes reset").
 		Say("\notherwise ").Then(fix).
 		Say("\ntests that empty or recreate their tables but keep their Kafka need a new outbox.name for each run\n" +
-		"if a migration tool dropped it, exclude Postrider's tables there: see docs/reference/tables.md#migration-tools")
+			"if a migration tool dropped it, exclude Postrider's tables there: see docs/reference/tables.md#migration-tools")
 }
 
 func dropLedger(cfg *Target, table ...any) dropped.Ledger {

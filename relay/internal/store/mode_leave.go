@@ -149,7 +149,8 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 	case st.State == PositionLost:
 		return d.conflict("the log position is lost, so published rows cannot be told from the others", st.Recovery().Say(d.orForce))
 	case st.parking:
-		return d.conflict("a relay was stopped while it parked events", diagnosis.Say("let it finish, with the log-only configuration: ").Run("postrider run --until-drained"+asLogOnly).Say(d.orForce))
+		return d.conflict("a relay was stopped while it parked events", diagnosis.Say("let it finish, with the log-only configuration: ").
+			Run("postrider run --until-drained"+asLogOnly).Say(d.orForce))
 	}
 	var stuck []string
 	if d.moves, stuck, err = planMoves(ctx, d.queue.SQL(), d.rows, d.next != nil, movesUnsent); err != nil {
@@ -161,7 +162,8 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 			why = ", because they have no row in the outbox table"
 		}
 		return d.conflict(fmt.Sprintf("has parked events that would never be sent%s: %d, such as %q", why, len(stuck), stuck[0]),
-			diagnosis.Say("with the log-only configuration, retry or discard them (").Run("postrider events list"+asLogOnly).Say("), then: ").Run("postrider run --until-drained"+asLogOnly).Say(d.orForce))
+			diagnosis.Say("with the log-only configuration, retry or discard them (").Run("postrider events list"+asLogOnly).
+				Say("), then: ").Run("postrider run --until-drained"+asLogOnly).Say(d.orForce))
 	}
 	if d.next != nil && !d.Delete {
 		if d.topics, err = sentRedirects(ctx, d.queue.SQL(), d.rows.SQL()); err != nil {

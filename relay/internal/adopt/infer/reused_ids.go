@@ -9,8 +9,8 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/config"
 	"github.com/postrider/postrider/relay/internal/record"
-	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 	"github.com/postrider/postrider/relay/internal/source/sqlite/sqlitedialect"
+	"github.com/postrider/postrider/relay/internal/source/table/mapping"
 )
 
 var wordName = regexp.MustCompile(`^[\pL\d_]+$`)

@@ -28,7 +28,8 @@ const (
 	HintName     = "topic names have 1 to 249 letters, digits, '.', '_' or '-'"
 )
 
-var HintTopicACL = diagnosis.Say("add the ACL: ").Run("kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --topic '{topic}'")
+var HintTopicACL = diagnosis.Say("add the ACL: ").
+	Run("kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --topic '{topic}'")
 
 const (
 	hintProducer   = "the producer restarts automatically with a new producer id"
@@ -36,8 +37,11 @@ const (
 )
 
 var (
-	hintCreate = diagnosis.Say("if the name is wrong, correct the configuration, or, if the row has that name, run ").Run("postrider events retry EVENT_ID --to-topic NAME").Say("; if the name is right, create it: ").Run("kafka-topics.sh --bootstrap-server {servers} --create --topic '{topic}' --partitions 12 --replication-factor {replicas}").Say("; or set relay.create_topics.partitions and .replication_factor; then, if events are already DEAD, run ").Run("postrider events retry --status DEAD --error 'UNKNOWN_TOPIC_OR_PARTITION: topic {topic}:'")
-	hintLimit  = diagnosis.Say("raise the topic's max.message.bytes, then run ").Run("postrider events retry EVENT_ID").Say("; or ").Run("retry with --to-topic NAME")
+	hintCreate = diagnosis.Say("if the name is wrong, correct the configuration, or, if the row has that name, run ").Run("postrider events retry EVENT_ID --to-topic NAME").
+			Say("; if the name is right, create it: ").Run("kafka-topics.sh --bootstrap-server {servers} --create --topic '{topic}' --partitions 12 --replication-factor {replicas}").
+			Say("; or set relay.create_topics.partitions and .replication_factor; then, if events are already DEAD, run ").
+			Run("postrider events retry --status DEAD --error 'UNKNOWN_TOPIC_OR_PARTITION: topic {topic}:'")
+	hintLimit = diagnosis.Say("raise the topic's max.message.bytes, then run ").Run("postrider events retry EVENT_ID").Say("; or ").Run("retry with --to-topic NAME")
 )
 
 var (
@@ -46,12 +50,13 @@ var (
 	badSetup        = meaning{class: event.ClassRelay, hint: diagnosis.Say("check the kafka section of the configuration")}
 	badTopicSetup   = meaning{class: event.ClassRelay, perTopic: true, hint: diagnosis.Say("check the topic's configuration and the kafka section of the relay's configuration")}
 	topicDenied     = meaning{class: event.ClassUnavailable, hint: HintTopicACL}
-	clusterDenied   = meaning{class: event.ClassRelay, hint: diagnosis.Say("add the ACL: ").Run("kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation IdempotentWrite --cluster")}
-	missingTopic    = meaning{class: event.ClassPermanent, grace: true, hint: hintCreate}
-	tooLarge        = meaning{class: event.ClassPermanent, batch: true, hint: hintLimit}
-	badRecord       = meaning{class: event.ClassPermanent, batch: true, hint: diagnosis.Say("check the broker's log for why the record was rejected")}
-	maybeTransient  = meaning{class: event.ClassRetriable, batch: true, hint: diagnosis.Say("check the broker's log for the cause")}
-	aboveSegment    = meaning{class: event.ClassPermanent, batch: true,
+	clusterDenied   = meaning{class: event.ClassRelay, hint: diagnosis.Say("add the ACL: ").
+			Run("kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation IdempotentWrite --cluster")}
+	missingTopic   = meaning{class: event.ClassPermanent, grace: true, hint: hintCreate}
+	tooLarge       = meaning{class: event.ClassPermanent, batch: true, hint: hintLimit}
+	badRecord      = meaning{class: event.ClassPermanent, batch: true, hint: diagnosis.Say("check the broker's log for why the record was rejected")}
+	maybeTransient = meaning{class: event.ClassRetriable, batch: true, hint: diagnosis.Say("check the broker's log for the cause")}
+	aboveSegment   = meaning{class: event.ClassPermanent, batch: true,
 		hint: diagnosis.Say("raise the topic's segment.bytes, then run ").Run("postrider events retry EVENT_ID").Say("; or ").Run("retry with --to-topic NAME")}
 	badEventTime = meaning{class: event.ClassPermanent, batch: true,
 		hint: diagnosis.Say("fix the row, or raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms, then run ").Run("postrider events retry EVENT_ID")}

@@ -64,7 +64,7 @@ func (c *Cache) Findings(t *Info) (found diagnosis.List) {
 		found.Add(finding(id, diagnosis.Risk, t.Name, problem, c.conn.Hint(advice, t.Name)))
 	}
 	alter := func(config string) diagnosis.Text {
-		return diagnosis.Run("kafka-configs.sh --bootstrap-server {servers} --alter --entity-type topics --entity-name '{topic}' --add").Say("-config " + config)
+		return diagnosis.Run("kafka-configs.sh --bootstrap-server {servers} --alter --entity-type topics --entity-name '{topic}' --add-config " + config)
 	}
 	switch {
 	case c.conn.Brokers() == 1: // it cannot have more replicas
@@ -106,7 +106,8 @@ func (c *Cache) Findings(t *Info) (found diagnosis.List) {
 func (c *Cache) Unread(t *Info, effect string) *diagnosis.Diagnosis {
 	f := finding(IDACL, diagnosis.Risk, t.Name, fmt.Sprintf("cannot read the topic configuration (%s); %s", codeOf(t.ConfigErr), effect), nil)
 	if conn.IsForbidden(t.ConfigErr) {
-		f.Fix = c.conn.Hint(diagnosis.Say("add the ACL: ").Run("kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation DescribeConfigs --topic '{topic}'"), t.Name)
+		f.Fix = c.conn.Hint(diagnosis.Say("add the ACL: ").
+			Run("kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation DescribeConfigs --topic '{topic}'"), t.Name)
 	}
 	return f
 }

@@ -13,7 +13,9 @@ import (
 	"github.com/postrider/postrider/relay/internal/kafka/recordsize"
 )
 
-var hintRaise = diagnosis.Say("raise the limit: ").Run("kafka-configs.sh --bootstrap-server {servers} --alter --entity-type topics --entity-name '{topic}' --add").Say("-config max.message.bytes={size}, then run ").Run("postrider events retry EVENT_ID").Say("; or ").Run("retry with --to-topic NAME").Say(", for a topic that takes larger records")
+var hintRaise = diagnosis.Say("raise the limit: ").
+	Run("kafka-configs.sh --bootstrap-server {servers} --alter --entity-type topics --entity-name '{topic}' --add-config max.message.bytes={size}").
+	Say(", then run ").Run("postrider events retry EVENT_ID").Say("; or ").Run("retry with --to-topic NAME").Say(", for a topic that takes larger records")
 
 // Limit is the smaller of the topic's and the client's limit on a record.
 type Limit struct {

@@ -17,8 +17,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/source/db"
 	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/store/tenant"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 const (
@@ -36,7 +36,7 @@ type Options struct {
 	Listed    bool               // under outboxes, so commands need --outbox
 	Tailing   int                // outboxes of the configuration that read the log of this one's server
 	Capacity  *Capacity          // collects the needs of a list, in place of a note for each outbox
-	Namesakes *tenant.Namesakes   // nil leaves other schemas alone
+	Namesakes *tenant.Namesakes  // nil leaves other schemas alone
 	Ignore    []string           // findings to report as notes
 	Relays    []condition.Status // as in /api/v1/status; fetched from http.listen if nil
 

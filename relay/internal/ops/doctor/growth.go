@@ -19,7 +19,7 @@ const (
 
 var fixGrowth = diagnosis.Say("count the rows that a week's retention would delete: ").Run("postrider prune --dry-run --set retention.sent=7d").
 	Say("\nto delete them permanently, set retention.sent; retention.mode: archive saves them to files first\n" +
-	"to keep them, add --ignore outbox.growing")
+		"to keep them, add --ignore outbox.growing")
 
 func (d *doctor) growth(ctx context.Context) error {
 	oldest, err := d.store.List(ctx, event.Filter{Limit: sampleRows})

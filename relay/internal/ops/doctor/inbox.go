@@ -17,7 +17,8 @@ func (d *doctor) inbox(ctx context.Context) error {
 	if d.hasInbox = tables >= 2; !d.hasInbox {
 		const missing = "inbox_events or inbox_horizon is missing or unreadable"
 		if d.InboxOnly {
-			d.Add("inbox.table", missing, diagnosis.Say("if the consumer has run before, correct database.url or grant this user SELECT on both\nfor a new consumer: ").Run("postrider schema apply --only inbox"))
+			d.Add("inbox.table", missing, diagnosis.Say("if the consumer has run before, correct database.url or grant this user SELECT on both\nfor a new consumer: ").
+				Run("postrider schema apply --only inbox"))
 		} else {
 			d.Skip(diagnosis.Say(missing+"; run ").Run("postrider doctor --inbox --database-url URL").Say(" on each consumer's database"), "inbox.growing", "duplicates.inbox-key")
 		}
@@ -28,7 +29,8 @@ func (d *doctor) inbox(ctx context.Context) error {
 	}
 	if keys == 0 {
 		d.Add("duplicates.inbox-key", "no unique index of inbox_events includes event_id",
-			diagnosis.Say("stop the consumers, keep one row of each repeated event, so that it still counts as applied, then run: ").SQL("CREATE UNIQUE INDEX inbox_events_key ON inbox_events (consumer_group, event_id)"))
+			diagnosis.Say("stop the consumers, keep one row of each repeated event, so that it still counts as applied, then run: ").
+				SQL("CREATE UNIQUE INDEX inbox_events_key ON inbox_events (consumer_group, event_id)"))
 	}
 	rows, err := d.query(ctx, fmt.Sprintf(`SELECT consumer_group, count(*) FROM (SELECT consumer_group, processed_at FROM inbox_events %s LIMIT %d) e
 		WHERE processed_at < %s AND consumer_group NOT IN (SELECT consumer_group FROM inbox_horizon WHERE updated_at > %s)

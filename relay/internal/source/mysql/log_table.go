@@ -33,7 +33,8 @@ func OpenLogTable(ctx context.Context, url string, table event.Table) (_ *sqlsto
 		if ctx.Err() == nil {
 			err = nameLogin(setup(err, c), url)
 			if user := adviseGrant(err, []string{"SELECT"}, table.Name); user != "" {
-				diagnosis.As(err).Fix = diagnosis.As(err).Fix.Say("\nto read the binlog, which holds the changes of every database: ").SQL("GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + user)
+				diagnosis.As(err).Fix = diagnosis.As(err).Fix.Say("\nto read the binlog, which holds the changes of every database: ").
+					SQL("GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + user)
 			}
 		}
 	}()

@@ -240,7 +240,8 @@ func (r rowSecurity) remedy() diagnosis.Text {
 	for slices.ContainsFunc(r.policies, func(p policy) bool { return p.Name == name }) {
 		name = "all_" + name
 	}
-	fix := diagnosis.Say("if only Postrider logs in as this user, run as the table's owner: ").SQL(fmt.Sprintf("CREATE POLICY %s ON %s FOR %s TO %s USING (true)", quote(name), r.table, command, quote(r.catalog.user)))
+	fix := diagnosis.Say("if only Postrider logs in as this user, run as the table's owner: ").
+		SQL(fmt.Sprintf("CREATE POLICY %s ON %s FOR %s TO %s USING (true)", quote(name), r.table, command, quote(r.catalog.user)))
 	for _, p := range r.policies {
 		if p.Permissive || p.Command == "a" || r.readOnly && p.Command != "r" && p.Command != "*" {
 			continue

@@ -23,7 +23,7 @@ const sampleRows = 10_000
 type checks struct {
 	ctx      context.Context
 	readOnly bool
-	report *preflight.Report
+	report   *preflight.Report
 	problems []error
 }
 

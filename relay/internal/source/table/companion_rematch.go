@@ -149,7 +149,8 @@ func (s *Store) checkLost(ctx context.Context, missing []stored) error {
 		if len(rows) > 0 {
 			return diagnosis.Conflict.New("table "+s.Table,
 				fmt.Sprintf("the discarded row %q has no such id any more, and may now be one of the rows %q", h.row, rows)).
-				Say("to keep it discarded: ").SQL(fmt.Sprintf("UPDATE %s SET row_id = %s WHERE row_id = %s", s.companion, s.rowLiteral(rows[0]), s.rowLiteral(h.row))).Say("\nto publish it: ").SQL(s.deleteRetries([]event.RowID{h.row}))
+				Say("to keep it discarded: ").SQL(fmt.Sprintf("UPDATE %s SET row_id = %s WHERE row_id = %s", s.companion, s.rowLiteral(rows[0]), s.rowLiteral(h.row))).
+				Say("\nto publish it: ").SQL(s.deleteRetries([]event.RowID{h.row}))
 		}
 	}
 	return nil

@@ -60,7 +60,7 @@ func (s *Store) checkMarkable(ctx context.Context) (keepsPadding bool, err error
 		return false, unpadded
 	}
 	s.diagnoses.Add(&diagnosis.Diagnosis{Severity: diagnosis.Fact, Reason: "to mark rows faster, run", Lead: ": ",
-Fix: diagnosis.SQL(fmt.Sprintf("GRANT UPDATE (%s) ON %s TO %s", s.sql.Quote(padding), s.Table, s.User))})
+		Fix: diagnosis.SQL(fmt.Sprintf("GRANT UPDATE (%s) ON %s TO %s", s.sql.Quote(padding), s.Table, s.User))})
 	return true, nil
 }
 
@@ -102,8 +102,8 @@ func (s *Store) checkPlainMode(ctx context.Context) error {
 		return s.usage("has no status column to write a claim to", diagnosis.Say("set relay.claim: lanes"))
 	case s.m.Columns.Status == "":
 		s.diagnoses.Add(&diagnosis.Diagnosis{Severity: diagnosis.Fact, Lead: ", ",
-Reason: "table " + s.Table + " has no status column: failed and dead events are remembered only while the relay runs",
-Fix: diagnosis.Say("until you run ").Run("postrider schema apply").Say(" and grant the relay access to the companion table")})
+			Reason: "table " + s.Table + " has no status column: failed and dead events are remembered only while the relay runs",
+			Fix:    diagnosis.Say("until you run ").Run("postrider schema apply").Say(" and grant the relay access to the companion table")})
 	}
 	return nil
 }

@@ -7,10 +7,13 @@ import (
 	"github.com/postrider/postrider/internal/base/diagnosis"
 )
 
-// EndSQL adds the semicolon to a statement at the end of a text.
+// EndSQL adds the semicolon to a statement at the end of a text that must stay on one line.
 func EndSQL(text diagnosis.Text) diagnosis.Text {
 	last := len(text) - 1
-	if last < 0 || text[last].Form != diagnosis.Statement || strings.HasSuffix(text[last].Text, ";") || strings.Contains(text[last].Text, "; -- ") {
+	if last < 0 || text[last].Form != diagnosis.Statement || strings.HasSuffix(text[:last].String(), "\n") {
+		return text
+	}
+	if sql := text[last].Text; strings.HasSuffix(sql, ";") || strings.Contains(sql, "; -- ") {
 		return text
 	}
 	return text[:last].SQL(text[last].Text + ";")

@@ -64,8 +64,8 @@ var storedStep = regexp.MustCompile(`(?m)` + quoted + `|(?:^|[ (])((?:postrider 
 	`(?: EVENT_ID| -[-a-z]+(?: ` + value + `)?)*)` +
 	`|(?:^|[:;] )((?:ALTER|BEGIN;|CALL|CREATE|DELETE FROM|DROP|GRANT|KILL|SELECT|SET|UPDATE) (?:[^;\n]|;$|; -- )*)`)
 
-// Parse finds the steps of a text that relays store or exchange as a string: a status, a gap in a checkpoint, or a
-// repair's warning. Postrider must have written it, with user data quoted.
+// Parse finds the steps of a text whose format is a string: a relay's status, a gap in a checkpoint, a repair's warning, or
+// a public error of package schema. Postrider must have written it, with user data quoted.
 func Parse(stored string) (text diagnosis.Text) {
 	end := 0
 	for _, m := range storedStep.FindAllStringSubmatchIndex(stored, -1) {

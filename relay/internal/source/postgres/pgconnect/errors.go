@@ -158,7 +158,8 @@ func serverRefusal(e *diagnosis.Diagnosis, url string, config *pgx.ConnConfig, p
 		e.Kind, e.Reason = diagnosis.Permission, pg.Message
 		e.Fix = diagnosis.Say("add the user to the server's pg_hba.conf\nor correct the user in database.url")
 		if pg.Routine == "InitializeSessionUserId" { // pg_hba.conf has let the user in, but the role is missing or has NOLOGIN.
-			e.Fix = diagnosis.Say("correct the user in database.url\nor create the role: ").SQL("CREATE ROLE " + outbox.Postgres.QuoteIdent(config.User) + " LOGIN").Say("\nor, if it exists, let it log in: ").SQL("ALTER ROLE " + outbox.Postgres.QuoteIdent(config.User) + " LOGIN")
+			e.Fix = diagnosis.Say("correct the user in database.url\nor create the role: ").SQL("CREATE ROLE " + outbox.Postgres.QuoteIdent(config.User) + " LOGIN").
+				Say("\nor, if it exists, let it log in: ").SQL("ALTER ROLE " + outbox.Postgres.QuoteIdent(config.User) + " LOGIN")
 		} else if strings.HasSuffix(pg.Message, "client certificate") || strings.HasPrefix(pg.Message, "certificate authentication") {
 			e.Fix = diagnosis.Say("set sslcert and sslkey in database.url to a certificate for this user from a CA that the server trusts")
 		}

@@ -43,7 +43,8 @@ func (postgres) UnreadSlots(ctx context.Context, query db.Query, maxBytes int64,
 		ORDER BY 1`, maxBytes, ours))
 	for _, r := range rows {
 		found = append(found, &diagnosis.Diagnosis{Reason: fmt.Sprintf("slot %s has no reader and retains %s", r[0].String, r[1].String),
-			Fix: diagnosis.Say("start the relay or replica that uses it\nor, if that reader is gone for good, since it could never catch up: ").SQL("SELECT pg_drop_replication_slot('" + r[0].String + "')")})
+			Fix: diagnosis.Say("start the relay or replica that uses it\nor, if that reader is gone for good, since it could never catch up: ").
+				SQL("SELECT pg_drop_replication_slot('" + r[0].String + "')")})
 	}
 	return found, err
 }
@@ -57,7 +58,8 @@ func (p postgres) IDRange(ctx context.Context, query db.Query, table, column str
 		p.Quote(column), table), table, column)
 	for _, r := range rows {
 		found = append(found, &diagnosis.Diagnosis{Reason: fmt.Sprintf("the newest id is %s and the limit is %s", r[1].String, r[2].String),
-			Fix: diagnosis.Say("in a maintenance window, since it may rewrite the table: ").SQL("ALTER TABLE " + table + " ALTER " + p.Quote(column) + " TYPE bigint").Say("\n").SQL("ALTER SEQUENCE " + r[0].String + " AS bigint NO MAXVALUE")})
+			Fix: diagnosis.Say("in a maintenance window, since it may rewrite the table: ").SQL("ALTER TABLE " + table + " ALTER " + p.Quote(column) + " TYPE bigint").
+				Say("\n").SQL("ALTER SEQUENCE " + r[0].String + " AS bigint NO MAXVALUE")})
 	}
 	return found, err
 }

@@ -60,7 +60,8 @@ func (p postgres) Failover(ctx context.Context, query db.Query, hosts []db.Stand
 		return problems, notes, nil
 	case awaited == "":
 		add("synchronized_standby_slots is empty, so the relay can read past the standby and lose its position in a failover",
-			diagnosis.Say("list the physical slot of each standby that may be promoted: ").SQL("ALTER SYSTEM SET synchronized_standby_slots = "+p.Literal(cmp.Or(physical, "SLOT"))+"; SELECT pg_reload_conf()"))
+			diagnosis.Say("list the physical slot of each standby that may be promoted: ").
+				SQL("ALTER SYSTEM SET synchronized_standby_slots = "+p.Literal(cmp.Or(physical, "SLOT"))+"; SELECT pg_reload_conf()"))
 	case absent != "":
 		add("synchronized_standby_slots lists "+absent+", which no standby is using, so the relay cannot read the log", diagnosis.Say("start that standby\nor remove the slot from the setting"))
 	}
@@ -120,7 +121,8 @@ func inspectStandby(ctx context.Context, s db.Standby, slots []string) (problems
 	r := rows[0]
 	for i, name := range []string{"sync_replication_slots", "hot_standby_feedback"} {
 		if r[i].String != "on" {
-			problems = append(problems, &diagnosis.Diagnosis{Reason: name + " is off on standby " + s.Host, Fix: diagnosis.Say("there: ").SQL("ALTER SYSTEM SET " + name + " = on; SELECT pg_reload_conf()")})
+			problems = append(problems, &diagnosis.Diagnosis{Reason: name + " is off on standby " + s.Host, Fix: diagnosis.Say("there: ").
+				SQL("ALTER SYSTEM SET " + name + " = on; SELECT pg_reload_conf()")})
 		}
 	}
 	if r[2].String == "" {
@@ -128,7 +130,8 @@ func inspectStandby(ctx context.Context, s db.Standby, slots []string) (problems
 	}
 	for _, slot := range slots {
 		if slices.Contains(strings.Fields(r[4].String), slot) {
-			problems = append(problems, &diagnosis.Diagnosis{Reason: "standby " + s.Host + " still has slot " + slot + " from when it was the primary" + staleSlotEffect, Fix: diagnosis.Say("there: ").SQL(dropStaleSlot(slot))})
+			problems = append(problems, &diagnosis.Diagnosis{Reason: "standby " + s.Host + " still has slot " + slot + " from when it was the primary" + staleSlotEffect, Fix: diagnosis.Say("there: ").
+				SQL(dropStaleSlot(slot))})
 		} else if len(problems) == 0 && !slices.Contains(strings.Fields(r[3].String), slot) {
 			problems = append(problems, &diagnosis.Diagnosis{Reason: "standby " + s.Host + " has no usable copy of slot " + slot + " yet",
 				Fix: diagnosis.Say("keep a relay running, and check again in a minute\nif it stays so, add dbname to the standby's primary_conninfo, and see its log")})

@@ -175,7 +175,7 @@ func (sqlite) Inbox() db.InboxQueries {
 }
 
 func (sqlite) AddCounter(string, string, bool) string { return "" }
-func (sqlite) StorageQuery([]string) string                   { return "" }
+func (sqlite) StorageQuery([]string) string           { return "" }
 
 // SQL is the dialect of SQLite.
 var SQL db.Dialect = sqlite{}

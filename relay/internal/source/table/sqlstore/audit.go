@@ -108,7 +108,8 @@ func (l AuditLog) explain(ctx context.Context, err error, privileges string) err
 	case db.NoTable(err):
 		e.Kind, e.Reason, e.Fix = diagnosis.NotFound, "does not exist", diagnosis.Say("create it: ").Run("postrider schema apply --only audit")
 	case db.NoColumn(err):
-		e.Kind, e.Reason, e.Fix = diagnosis.Conflict, "is not Postrider's audit table", diagnosis.Say("if no other program uses it, rename it, then run: ").Run("postrider schema apply --only audit")
+		e.Kind, e.Reason, e.Fix = diagnosis.Conflict, "is not Postrider's audit table", diagnosis.Say("if no other program uses it, rename it, then run: ").
+			Run("postrider schema apply --only audit")
 	case db.Denied(err):
 		e.Kind, e.Reason, e.Fix = diagnosis.Permission, "permission denied", diagnosis.SQL(db.Grant(ctx, l.a.DB(), l.a.Query, privileges, l.name))
 	default:
