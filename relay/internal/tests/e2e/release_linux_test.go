@@ -21,7 +21,7 @@ func TestRelease_UnpackedBinaryRelaysEvents(t *testing.T) {
 	for _, file := range []string{"LICENSE", "README.md", "CHANGELOG.md", "docs/operate/console.png", "deploy/prometheus/alerts.yaml", "sdk/python/pyproject.toml"} {
 		require.FileExists(t, filepath.Join(unpacked, file))
 	}
-	require.NoError(t, script(`cd "$1"; python3 -m venv venv; venv/bin/pip install -q postrider-1.2.3+rc.1-py3-none-any.whl
+	require.NoError(t, script(`cd "$1"; python3 -m venv venv; venv/bin/pip install -q 'postrider-1.2.3+rc.1-py3-none-any.whl[sqlalchemy]'
 		venv/bin/python -c 'import postrider, sqlalchemy as s; m = s.MetaData(); postrider.add_tables(m); m.create_all(s.create_engine("sqlite://"))'`, dir))
 	// The manual installs the starter from its two files, or builds it in the unpacked archive.
 	require.NoError(t, script(`cd "$1"; name=postrider-spring-boot-starter-1.2.3-rc.1
