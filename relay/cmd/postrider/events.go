@@ -100,7 +100,7 @@ func slowFilter(ctx context.Context, err error, store store.Outbox, filter event
 		return err
 	}
 	if index := store.Queue().SQL().FilterAdvice(filter); index != nil {
-		slow.Say("\n").Then(index)
+		slow.Fix = slow.Fix.Say("\n").Then(index)
 	}
 	slow.Err = nil // or onStore would replace the advice with its own
 	return slow

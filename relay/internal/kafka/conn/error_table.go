@@ -28,6 +28,7 @@ const (
 	HintName     = "topic names have 1 to 249 letters, digits, '.', '_' or '-'"
 )
 
+// HintTopicACL is the remedy for a topic that the client may not write. See Conn.Hint.
 var HintTopicACL = diagnosis.Say("add the ACL: ").
 	Run("kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --topic '{topic}'")
 

@@ -19,7 +19,7 @@ func Missing(engine outbox.Dialect) error {
 		return nil
 	}
 	return &diagnosis.Diagnosis{Kind: diagnosis.Usage, Thing: "database.url",
-		Reason: "the build tag postrider_slim leaves out MySQL, MariaDB and SQLite", Fix: "use PostgreSQL, or build without the tag"}
+		Reason: "the build tag postrider_slim leaves out MySQL, MariaDB and SQLite", Fix: diagnosis.Say("use PostgreSQL, or build without the tag")}
 }
 
 // OpenMySQL fails in this build.

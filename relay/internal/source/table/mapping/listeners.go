@@ -16,6 +16,7 @@ const (
 	ListenersCause = "Spring Modulith has a row for each event and listener, so events would be published twice, and other listeners' rows completed"
 )
 
+// ListenersFix is the remedy for ListenersCause.
 var ListenersFix = diagnosis.Say("set outbox.where: {listener_id: ID} to the listener that sends events to Kafka; ").SQL("SELECT DISTINCT listener_id lists them")
 
 // IsModulith reports whether the table is Spring Modulith's, whatever the preset.
