@@ -146,8 +146,8 @@ func Wrapped(err error) []error {
 // As returns the first Diagnosis in err's tree that has a kind or a thing, or nil. One with neither, such as a library's,
 // only keeps the steps of its message, and counts as an ordinary error.
 func As(err error) *Diagnosis {
-	d, ok := errors.AsType[*Diagnosis](err)
-	if ok && d.Kind == 0 && d.Thing == "" {
+	var d *Diagnosis
+	if errors.As(err, &d) && d.Kind == 0 && d.Thing == "" {
 		return As(d.Err)
 	}
 	return d
@@ -155,8 +155,8 @@ func As(err error) *Diagnosis {
 
 // Split returns the cause of an error, with whatever its callers put before it, and the fix if it has one.
 func Split(err error) (cause string, fix Text) {
-	d, ok := errors.AsType[*Diagnosis](err)
-	if !ok {
+	var d *Diagnosis
+	if !errors.As(err, &d) {
 		return err.Error(), nil
 	}
 	return strings.TrimSuffix(err.Error(), d.Error()[len(d.Cause()):]), d.Fix
