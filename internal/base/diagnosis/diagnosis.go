@@ -132,6 +132,14 @@ func restore(message Text, err error) Text {
 	return message
 }
 
+// Opaque returns an error that has err's message with its steps, and hides everything else of it.
+func Opaque(err error) error { return &opaque{Message(err)} }
+
+type opaque struct{ message Text }
+
+func (o *opaque) Error() string { return o.message.String() }
+func (o *opaque) Message() Text { return o.message }
+
 // Wrapped returns the errors that err wraps directly.
 func Wrapped(err error) []error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {

@@ -43,6 +43,14 @@ func TestMessage_KeepsTheStepsOfWrappedDiagnoses(t *testing.T) {
 	}
 }
 
+func TestOpaque_KeepsOnlyTheSteps(t *testing.T) {
+	denied := Permission.New("topic t", "is denied").Say("run ").Run("postrider doctor")
+	err := fmt.Errorf("ask Kafka: %w", Opaque(denied))
+	if want := Say("ask Kafka: topic t: is denied; run ").Run("postrider doctor"); As(err) != nil || !slices.Equal(Message(err), want) {
+		t.Errorf("got %#v and the diagnosis %v", Message(err), As(err))
+	}
+}
+
 func TestAs_PassesOverALibrarysError(t *testing.T) {
 	inner := Conflict.New("table t", "is locked")
 	if As(New("a", "b")) != nil || As(&Diagnosis{Reason: "a", Err: inner}) != inner {

@@ -111,7 +111,7 @@ func (a Access) Sharing(s *share.Set) *Access {
 func (a *Access) Connect(o conn.Options) (*conn.Conn, error) {
 	parsed, _, err := a.Settings()
 	if err != nil {
-		return nil, errors.New(err.Error()) // Callers decide whether they can do without Kafka, so this is no Diagnosis.
+		return nil, diagnosis.Opaque(err) // Callers decide whether they can do without Kafka, so this is no Diagnosis.
 	}
 	if a.shortIdle {
 		parsed.IdleTimeout = cmp.Or(parsed.IdleTimeout, 20*time.Second)

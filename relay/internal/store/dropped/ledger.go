@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/base/diagnosis"
 	"github.com/postrider/postrider/relay/internal/kafka/cluster"
 	"github.com/postrider/postrider/relay/internal/kafka/conn"
 	"github.com/postrider/postrider/relay/internal/kafka/control"
@@ -69,7 +70,7 @@ func (l Ledger) use(ctx context.Context, f func(ctx context.Context, topic *cont
 		err = c.Reach(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %s", ErrKafka, err.Error())
+		return fmt.Errorf("%w: %w", ErrKafka, diagnosis.Opaque(err))
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()

@@ -78,7 +78,7 @@ func refuseCopies(ctx context.Context, original *store.Target, newcomers []*newc
 		if !copied {
 			rest = append(rest, n)
 		} else if err := n.bindAsCopy(ctx, table, log); err != nil {
-			return newcomers, fmt.Errorf("record that outbox %s is a copy: %s", n.cfg.Outbox.Name, err.Error()) // It must not pass for the original's fault.
+			return newcomers, fmt.Errorf("record that outbox %s is a copy: %w", n.cfg.Outbox.Name, diagnosis.Opaque(err)) // It must not pass for the original's fault.
 		}
 	}
 	return rest, nil
