@@ -2,11 +2,12 @@
 
 import runpy
 import sys
+from functools import partialmethod
 
 from postrider import AsyncConsumer, Consumer
 
 for consumer in (Consumer, AsyncConsumer):
-    consumer.__init__.__kwdefaults__["batch"] = 100
+    consumer.__init__ = partialmethod(consumer.__init__, batch=100)
 
 if sys.argv[1] == "-m":
     runpy.run_module(sys.argv[2], run_name="__main__")
