@@ -55,7 +55,7 @@ def test_only_the_adapter_imports_an_orm():
 
 def test_handlers_and_events_need_no_sqlalchemy_and_the_rest_names_its_extra():
     result = run("""
-import sys
+import inspect, sys
 sys.modules["sqlalchemy"] = None
 from datetime import timedelta
 import postrider
@@ -64,7 +64,7 @@ from postrider import ConsumerRecord, Event, Handlers, NewEvent, OnFailure, Perm
 def handle(session: object, event: Event[dict]) -> None:
     raise RetryAfter(timedelta(1)) from PermanentError()
 NewEvent("Noted", {}, aggregate_type="Note", aggregate_id=1)
-print(set(postrider.__all__) <= set(dir(postrider)), hasattr(postrider, "missing"))
+print("Handlers" in dict(inspect.getmembers(postrider)), hasattr(postrider, "missing"))
 for statement in ("from postrider import write_event", "import postrider.testing", "import postrider.migrations"):
     try:
         exec(statement)
@@ -85,3 +85,7 @@ sys.modules["sqlalchemy"] = types.SimpleNamespace(__version__="{version}")
 from postrider import add_tables
 """)
     assert f"needs {wanted}, and found {version}; install this package with its extra [sqlalchemy]" in result.stderr
+
+
+def test_the_names_that_load_lazily_are_listed():
+    assert run("import postrider; print(set(postrider.__all__) <= set(dir(postrider)))").stdout == "True\n"

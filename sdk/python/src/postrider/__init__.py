@@ -25,6 +25,7 @@ write_event and Consumer are the synchronous forms, and postrider.testing delive
 
 import sys
 from importlib import import_module
+from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
 from ._backlog.policy import OnFailure
@@ -56,7 +57,8 @@ else:
         return globals().setdefault(name, getattr(import_module("._sqlalchemy", __name__), name))
 
     def __dir__() -> list[str]:
-        return sorted({*globals(), *__all__})
+        """help() reads every name that is listed."""
+        return sorted({*globals(), *(__all__ if find_spec("sqlalchemy") else ())})
 
 
 if "alembic.autogenerate" in sys.modules:  # No revision may drop an outbox, even without add_tables.
