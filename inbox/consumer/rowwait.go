@@ -92,7 +92,7 @@ func (tx rowTx) ReadTexts(ctx context.Context, insert string, args ...any) ([]st
 	if tx.bounded {
 		insert = fmt.Sprintf(insertWithin, insert)
 	}
-	ids, err := txn.Texts(tx.SQL.QueryContext(ctx, insert, args...))
+	ids, err := txn.Texts(tx.SQL.QueryContext(ctx, insert, args...)) //nolint:rowserrcheck // Texts checks it.
 	tx.of.serverChecked = tx.of.serverChecked || len(ids) > 0
 	return ids, tx.explain(err)
 }

@@ -117,7 +117,7 @@ func (t *Table) Among(ctx context.Context, topic string, keys []string) ([]strin
 
 // Order returns the ids of a key's first rows, in the order of their parking.
 func (t *Table) Order(ctx context.Context, db *txn.Own, r Row, limit int) ([]string, error) {
-	ids, err := txn.Texts(db.QueryContext(ctx, t.order+strconv.Itoa(limit), t.group, r.Topic, r.Key))
+	ids, err := txn.Texts(db.QueryContext(ctx, t.order+strconv.Itoa(limit), t.group, r.Topic, r.Key)) //nolint:rowserrcheck // Texts checks it.
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", t.name, err)
 	}
