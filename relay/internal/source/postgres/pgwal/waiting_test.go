@@ -34,7 +34,7 @@ func TestWaitingNamesAnotherUsersTransaction(t *testing.T) {
 			require.NoError(r, err)
 		}
 		require.Positive(r, w.Age)
-		r.fix(&diagnosis.Diagnosis{Fix: diagnosis.Say(w.Obstacle)})
+		r.fix(diagnosis.Conflict.New("slot", "waits").Say(w.Obstacle))
 		require.NoError(r, <-done)
 	})
 }
