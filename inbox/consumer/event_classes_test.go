@@ -63,6 +63,7 @@ type (
 	status        int
 	masked        struct{ Number string }
 	generated     struct{ Number string }
+	reordered     struct{ Number, Bank string }
 	defaulted     struct{ Currency string }
 
 	method interface{ isMethod() }
@@ -104,6 +105,10 @@ func (s *status) UnmarshalText(text []byte) error    { *s = status(len(text)); r
 func (*masked) MarshalJSON() ([]byte, error)         { return []byte(`{"Number":"***"}`), nil }
 func (g *generated) MarshalJSON() ([]byte, error)    { return json.Marshal(*g) }
 func (card) isMethod()                               {}
+
+func (r *reordered) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]string{"Number": r.Number, "Bank": r.Bank})
+}
 
 func (d *defaulted) UnmarshalJSON(text []byte) error {
 	type plain defaulted
@@ -201,6 +206,7 @@ func TestEventTypes_ThatWouldSkipTheirOwnMethodAreNotWritten(t *testing.T) {
 		}
 	}
 	comesBack(t, generated{"4242"})
+	comesBack(t, reordered{"4242", "first"})
 }
 
 func TestDecode_MakesUpNoNumber(t *testing.T) {

@@ -157,7 +157,15 @@ func skipsMethod(v reflect.Value) bool {
 	pointer.Elem().Set(v)
 	plain, _ := json.Marshal(v.Interface())
 	own, _ := json.Marshal(pointer.Interface())
-	return !bytes.Equal(plain, own)
+	return !bytes.Equal(plain, own) && !reflect.DeepEqual(parsed(plain), parsed(own)) // A generated method may order members otherwise.
+}
+
+// parsed keeps the digits of numbers.
+func parsed(text []byte) (value any) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	_ = decoder.Decode(&value) // A failed Marshal has left no text.
+	return value
 }
 
 // findInherited compares outputs, because reflection does not tell a type's own method from an embedded field's.
