@@ -23,9 +23,28 @@ check_python() (
 # test_python runs the package's tests, unless Go packages or flags were named. They compare its tables with the binary's.
 test_python() {
     ((${#PATTERNS[@]} + ${#USER_FLAGS[@]} == 0)) || return 0
-    if ((EUID == 0)) && debian; then apt_install gcc libc6-dev libmariadb-dev pkg-config python3-dev; fi
+    python_compiler
     if pkg-config --exists libmariadb 2>/dev/null; then stage 'python' run_pytest compiled; else stage 'python' run_pytest; fi
     POSTRIDER_TEST_TIER=oldest stage 'python, oldest libraries' run_pytest oldest
+    if [[ ${CI:-} == true ]] || { command -v micromamba && pkg-config --exists libmariadb; } >/dev/null 2>&1; then
+        stage 'python, newest Django' test_newest_django
+    else
+        say "not tested with the newest Django: that takes micromamba and MariaDB's headers"
+    fi
+}
+
+# test_newest_django runs the test project with a Python from conda-forge, because the system's may be too old.
+test_newest_django() {
+    local key venv python=$CACHE_DIR/python-$PYTHON_NEWEST_VERSION requirements=$PYTHON_SDK/requirements-django.txt
+    conda_install "$python" "python=$PYTHON_NEWEST_VERSION" || return 1
+    key=$(cksum <"$requirements") && venv=$python-django-${key%% *}
+    PATH=$python/bin:$PATH with_lock "$venv.lock" python_tools_install "$venv" "$requirements" || return 1
+    POSTRIDER_TEST_DJANGO_PYTHON=$venv/bin/python PYTEST_ADDOPTS=tests/test_django.py run_pytest compiled
+}
+
+# python_compiler installs, where it may, what building MySQL's drivers takes.
+python_compiler() {
+    if ((EUID == 0)) && debian; then apt_install gcc libc6-dev libmariadb-dev pkg-config python3-dev; fi
 }
 
 # run_pytest [VARIANT]

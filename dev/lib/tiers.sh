@@ -97,6 +97,7 @@ tier_wide() {
     run_tests heavy heavy -p 1 -parallel 8
     run_with_library_drivers
     run_tests end-to-end end_to_end -parallel 6 # More would only add relays that poll while they wait for a core.
+    if is_selected relay/internal/tests/services; then python_compiler; fi
     run_tests services example_services -parallel 3 # Starting Spring keeps a core busy for seconds.
     test_python
     test_spring
@@ -139,6 +140,7 @@ ALERTS_TEST=^TestPrometheus_
 full_race() {
     local skip=(-skip "$ALERTS_TEST")
     if has_run_flag; then skip=(); fi
+    if is_selected relay/internal/tests/services; then python_compiler; fi
     run_tests race real_time -parallel 4 "${RACE[@]}" "${skip[@]}"
 }
 

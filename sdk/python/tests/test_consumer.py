@@ -87,7 +87,7 @@ def test_a_shutdown_waits_for_a_running_handler_and_begins_no_other(shop):
     with shop.consuming() as consumer:
         until(lambda: shop.entered)
         threading.Thread(
-            target=lambda: until(lambda: consumer._workers.backlog._stopped) and shop.release.set()
+            target=lambda: until(lambda: consumer._workers.backlog.is_stopped) and shop.release.set()
         ).start()
     assert (effects(shop.db), shop.offsets()) == (["hang"], {0: 1})
 

@@ -1,4 +1,4 @@
-"""The folders import one way, and only the adapter imports an ORM. Imports inside functions count too."""
+"""The folders import one way, and only an adapter imports its ORM. Imports inside functions count too."""
 
 import ast
 import subprocess
@@ -12,10 +12,9 @@ import pytest
 import postrider
 
 PACKAGE = Path(postrider.__file__).parent
-# A folder imports only those before it. The top has the public modules, the wiring and the adapter.
+# A folder imports only those before it. The top has the public modules, the wiring and the adapters.
 FOLDERS = ["_base", "_schema", "_outbox", "_position", "_backlog", "_decode", "_inbox", "_kafka"]
-ADAPTER = "_sqlalchemy"
-ORMS = {"sqlalchemy", "alembic", "flask_sqlalchemy", "sqlmodel"}
+ORMS = dict.fromkeys(("sqlalchemy", "alembic", "flask_sqlalchemy", "sqlmodel"), "_sqlalchemy") | {"django": "django"}
 
 
 def imports():
@@ -44,13 +43,14 @@ def run(program):
 
 
 def test_the_folders_import_one_way():
-    assert {file.parent.name for file in PACKAGE.glob("*/__init__.py")} == {*FOLDERS, ADAPTER}
+    assert {file.parent.name for file in PACKAGE.glob("*/__init__.py")} == {*FOLDERS, *ORMS.values()}
     ours = [(path, "".join(name[1:2])) for path, name in imports() if name[0] == "postrider"]
     assert [f"{path} imports {part}" for path, part in ours if height(part) > height(path.parts[0])] == []
 
 
-def test_only_the_adapter_imports_an_orm():
-    assert {path.parts[0] for path, name in imports() if name[0] in ORMS} == {ADAPTER}
+def test_only_its_adapter_imports_an_orm():
+    found = {(path.parts[0], ORMS[name[0]]) for path, name in imports() if name[0] in ORMS}
+    assert found == {(adapter, adapter) for adapter in ORMS.values()}
 
 
 def test_handlers_and_events_need_no_sqlalchemy_and_the_rest_names_its_extra():
@@ -72,6 +72,7 @@ for statement in ("from postrider import write_event", "import postrider.testing
         print(error)
 """)
     refusal = "this part of postrider needs SQLAlchemy; install this package with its extra [sqlalchemy]"
+    refusal += ", or with Django, import from postrider.django"
     assert result.stdout.splitlines() == ["True False", refusal, refusal, refusal], result.stderr
 
 

@@ -371,7 +371,7 @@ metadata.create_all(engine)
 session = sqlalchemy.orm.Session(engine)
 postrider.write_event(session, "T", {}, aggregate_type="A", aggregate_id=1)
 print(len(postrider.testing.written_events(session)))
-postrider.Consumer(engine, postrider.Handlers(), kafka={}, group="g", topics=["t"])
+postrider.Consumer(engine, postrider.Handlers(), kafka={}, group="g", topics=["t"]).__enter__()
 """
     result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert result.stdout == "1\n", result.stderr

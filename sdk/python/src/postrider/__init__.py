@@ -1,4 +1,4 @@
-"""Postrider's outbox and inbox for SQLAlchemy, on PostgreSQL, MySQL, MariaDB and SQLite.
+"""Postrider's outbox and inbox for SQLAlchemy, on PostgreSQL, MySQL, MariaDB and SQLite. See postrider.django too.
 
 Add the tables to your metadata, for create_all and Alembic:
 
@@ -20,7 +20,8 @@ Apply each event once:
     async with AsyncConsumer(sessions, handlers, kafka={...}, group="points", topics=["Order-events"]):
         await serve_requests()
 
-write_event and Consumer are the synchronous forms, and postrider.testing delivers events without Kafka.
+write_event and Consumer are the synchronous forms. run(consumer) is a whole worker process, and postrider.testing
+delivers events without Kafka.
 """
 
 import sys
@@ -35,6 +36,7 @@ from ._handlers import Handlers
 from ._inbox.handlers import Event
 from ._kafka.status import Status
 from ._outbox.rows import NewEvent
+from ._worker import run
 
 if TYPE_CHECKING:
     from ._sqlalchemy import (
@@ -78,6 +80,7 @@ __all__ = [
     "add_tables",
     "cancel_event",
     "cancel_event_async",
+    "run",
     "write_event",
     "write_event_async",
     "write_events",

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from ._backlog.policy import OnFailure, Policy
 from ._decode.reader import Decode, Identify, Reader
+from ._handlers import Handlers
 from ._inbox.batch import MAX_BATCH
 from ._inbox.handlers import HandlerSet
 from ._inbox.host import Host
@@ -38,6 +39,8 @@ Source = TypeVar("Source")
 
 
 class BaseConsumer(ABC, Generic[Source]):
+    _handlers_class: type[HandlerSet] = Handlers
+
     def __init__(
         self,
         engine: Source,
@@ -87,8 +90,11 @@ class BaseConsumer(ABC, Generic[Source]):
                 event's own. Without it, such a value is undecodable, unless the handler takes a dict or has a field
                 "payload".
         """
-        if not find_spec("confluent_kafka"):
-            raise ImportError("a consumer needs confluent-kafka; install it, or this package with its extra [kafka]")
+        if not isinstance(handlers, self._handlers_class):
+            raise TypeError(
+                f"handlers is a {type(handlers).__name__} from {type(handlers).__module__}; import Handlers and "
+                "the consumer from the same package, which is postrider or postrider.django"
+            )
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,242}", group):
             raise ValueError(f"the group {group!r} cannot be part of a topic's name; use letters, digits and . _ -")
         if isinstance(topics, str) or not topics or any(topic.startswith("^") for topic in topics):
@@ -101,12 +107,15 @@ class BaseConsumer(ABC, Generic[Source]):
             raise ValueError(f"batch is {batch!r}; use a whole number from 1 to {MAX_BATCH}")
         if not isinstance(shutdown_timeout, timedelta) or shutdown_timeout < timedelta(0):
             raise ValueError(f"shutdown_timeout is {shutdown_timeout!r}; use one such as timedelta(seconds=30)")
+        for name, limit in (("retry_for", retry_for), ("unknown_type_for", unknown_type_for)):
+            if not isinstance(limit, timedelta):
+                raise ValueError(f"{name} is {limit!r}; use one such as timedelta(minutes=15)")
         self._from_latest, self._has_decode = starts_at_latest(kafka, start), decode is not None
         reader, host = Reader(key_file, identify, decode, payload_columns), self._host_of(engine)
-        self._is_async, self._handlers = host.bridge is not None, handlers
+        self._host, self._is_async, self._handlers = host, host.bridge is not None, handlers
         handlers._require_kind(is_async=self._is_async, has_decode=self._has_decode)
         if not self._is_async and inspect.iscoroutinefunction(on_dead_letter):
-            raise TypeError(ASYNC_HOOK)
+            raise TypeError(ASYNC_HOOK.format(host.instead_of_async))
         inbox = Inbox(
             host, handlers, group, list(topics), on_failure, keeps_positions=not continue_on_loss, reader=reader
         )
@@ -132,6 +141,8 @@ class BaseConsumer(ABC, Generic[Source]):
         return self._process not in (None, os.getpid())
 
     def _check_start(self) -> None:
+        if not find_spec("confluent_kafka"):
+            raise ImportError("a consumer needs confluent-kafka; install it, or this package with its extra [kafka]")
         _check_threads()
         if self._is_forked():
             raise RuntimeError(_FORKED.format(self._process))
@@ -214,6 +225,6 @@ def _fit_concurrency(host: Host, wanted: int) -> int:
     if host.database == "sqlite":
         return 1
     if host.max_connections is not None and wanted > (limit := max(1, host.max_connections - 1)):
-        log.warning("concurrency is %d instead of %d; raise the engine's pool_size for more", limit, wanted)
+        log.warning("concurrency is %d instead of %d; enlarge the connection pool for more", limit, wanted)
         return limit
     return wanted

@@ -38,7 +38,7 @@ class Backlog:
         self._assigned: dict[Place, Partition] = {}
         self._running: dict[Place, Partition] = {}  # These include revoked partitions.
         self._retries_resume = 0.0
-        self._stopped = False
+        self.is_stopped = False
 
     def add(self, record: Delivery) -> None:
         place = record.topic, record.partition
@@ -181,7 +181,7 @@ class Backlog:
 
     def stop(self) -> None:
         with self._lock:
-            self._stopped = True
+            self.is_stopped = True
 
     def is_busy(self, places: Iterable[Place] | None = None) -> bool:
         """Reports whether a handler runs, or a dead letter is being written."""
@@ -211,7 +211,7 @@ class Backlog:
 
     def _next(self, partition: Partition) -> Delivery | None:
         # A dead letter is finished even at the end, or the next owner would write another.
-        return partition.next(self._now(), self._retries_resume, only_letters=self._stopped or partition.closing)
+        return partition.next(self._now(), self._retries_resume, only_letters=self.is_stopped or partition.closing)
 
     def _advance(self, partition: Partition) -> None:
         # After a rebalance, an attempt from the partition's previous assignment may still be running.

@@ -95,7 +95,8 @@ def _tree(error: BaseException, *, contexts: bool = False) -> Iterator[BaseExcep
             seen.add(id(current))
             yield current
             todo += current.exceptions if isinstance(current, BaseExceptionGroup) else ()
-            todo += filter(None, (current.__cause__, current.__context__ if contexts else None))
+            if contexts or not orm_error(current).has_stale_cause:
+                todo += filter(None, (current.__cause__, current.__context__ if contexts else None))
 
 
 def find(error: BaseException, kind: type[_Error]) -> _Error | None:

@@ -10,6 +10,7 @@ class OrmError(NamedTuple):
     is_disconnect: bool = False
     is_pool_timeout: bool = False
     is_repeat: bool = False  # It quotes an earlier error.
+    has_stale_cause: bool = False  # That can be the error of an earlier event.
 
 
 class Orm(NamedTuple):

@@ -60,6 +60,12 @@ class Connection(ABC):
         """Returns a dict that lasts as long as the driver's connection."""
 
     @property
+    def catalog(self) -> dict[str, Any]:
+        """Returns a dict for what is known of the tables. Connections that see the same tables may share it."""
+        known: dict[str, Any] = self.info.setdefault("postrider_tables", {})
+        return known
+
+    @property
     @abstractmethod
     def is_lost(self) -> bool:
         """Reports whether it has been disconnected or discarded."""
@@ -70,6 +76,9 @@ class Connection(ABC):
 
     def execute_on_driver(self, statement: str, values: Mapping[str, object]) -> Result:
         """May bypass the ORM, to save time. It is for the statements of every event, inside its transaction."""
+        return self.execute(statement, values)
+
+    def read_catalog(self, statement: str, values: Mapping[str, object]) -> Result:
         return self.execute(statement, values)
 
     @abstractmethod

@@ -15,7 +15,6 @@ from .._base.sql import on_primary
 from .._base.tracing import continued_trace
 from .._outbox.cause import handlers_on, set_cause
 from .claim import Claim
-from .host import ROLLED_BACK
 
 if TYPE_CHECKING:
     from .inbox import Inbox
@@ -23,7 +22,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("postrider")
 
 APPLIED, IGNORED = "applied", "ignoring"
-HOOK_FAILED = "%s is applied, but an after_commit hook failed: %s"
+HOOK_FAILED = "%s is applied, but an %s hook failed: %s"
 
 _SKIPPING = "docs/consume/failures.md#skipping-an-event"
 _NO_ID = "the event_id header is missing, or is not text of up to 255 characters; find another id with identify"
@@ -144,12 +143,12 @@ class Attempt:
         except Exception as error:
             if not self._has_committed or not self._block:  # In a test's savepoint, the test wants to see it.
                 raise
-            log.error(HOOK_FAILED, record, summary(error))
+            log.error(HOOK_FAILED, record, inbox.host.hook, summary(error))
 
     def _commit(self) -> None:
         self._before_commit()
         if not self._transaction.is_active or not self._claim.prove():
-            raise ConsumerError(ROLLED_BACK)
+            raise ConsumerError(self._inbox.host.rolled_back)
         self._transaction.commit()
         self._has_committed = True
 

@@ -19,7 +19,7 @@ from .._outbox.cause import handlers_on, set_cause
 from .attempt import APPLIED, HOOK_FAILED, IGNORED
 from .claim import Claim
 from .handlers import Entry, Event
-from .host import ROLLED_BACK, Bridge
+from .host import Bridge
 from .inbox import Inbox
 
 log = logging.getLogger("postrider")
@@ -103,7 +103,7 @@ class Batch:
             try:
                 each.resume()
             except (Exception, SystemExit) as error:
-                log.error(HOOK_FAILED, each.record, summary(error))
+                log.error(HOOK_FAILED, each.record, host.hook, summary(error))
 
     def take(self) -> tuple[Entry, Event[Any]]:
         """Ends the last event's turn, and begins that of the next."""
@@ -132,9 +132,9 @@ class Batch:
                 yield
                 self.before_commit()
                 if not self.transaction.is_active or claim.has_ended():
-                    raise ConsumerError(ROLLED_BACK)
+                    raise ConsumerError(self.inbox.host.rolled_back)
             if not claim.prove():
-                raise ConsumerError(ROLLED_BACK)
+                raise ConsumerError(self.inbox.host.rolled_back)
 
     def _claim(self, connection: Connection, records: list[Delivery]) -> Claim:
         with independent_of_event():

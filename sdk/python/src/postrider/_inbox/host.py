@@ -34,6 +34,9 @@ class Host(ABC):
     max_connections: int | None = None
     bridge: Bridge | None = None  # It has one if its handlers are async.
     context: Callable[[], AbstractContextManager[object]] = nullcontext  # The service's code runs in this.
+    # These are parts of messages, in the ORM's terms.
+    rolled_back, hook = ROLLED_BACK, "after_commit"
+    instead_of_async = "use AsyncConsumer, or a plain def"
 
     @abstractmethod
     def connect(self) -> Connection: ...
@@ -62,6 +65,9 @@ class Host(ABC):
     def can_batch(self, entry: Entry) -> bool:
         return True
 
+    def end_thread(self) -> None:  # noqa: B027 - Most connections belong to a pool.
+        """Closes the connections that belong to the calling thread or its event loop, which is about to end."""
+
     def finish(self, result: Any) -> None:  # noqa: ANN401 - It is whatever the handler has returned.
         """Awaits an async handler, and fails if the body of any handler has not run."""
         if self.bridge and inspect.isawaitable(result):
@@ -69,6 +75,6 @@ class Host(ABC):
         elif self.bridge:  # It was registered after the start, and none of its statements was awaited.
             raise RejectedError("permanent", "the handler is not async; use async def")
         elif inspect.isawaitable(result):  # A decorator has hidden that, and the body has not run.
-            raise RejectedError("permanent", "the handler is async; use AsyncConsumer, or a plain def")
+            raise RejectedError("permanent", f"the handler is async; {self.instead_of_async}")
         if inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise RejectedError("permanent", f"the handler {GENERATOR}")

@@ -18,7 +18,7 @@ from .metrics import Metrics
 
 log = logging.getLogger("postrider")
 
-ASYNC_HOOK = "on_dead_letter is async; use AsyncConsumer, or a plain def"
+ASYNC_HOOK = "on_dead_letter is async; {}"
 
 OnDeadLetter = Callable[[Event[Any], BaseException], object]
 
@@ -88,7 +88,7 @@ class Steps:
                 result = self._on_dead_letter(self.inbox.handlers._event_of(record, self.inbox.reader), error)
             if inspect.isawaitable(result):
                 if not (bridge := self.inbox.host.bridge):  # A decorator has hidden that.
-                    raise ConsumerError(ASYNC_HOOK)
+                    raise ConsumerError(ASYNC_HOOK.format(self.inbox.host.instead_of_async))
                 bridge.wait(result)
         except (Exception, SystemExit) as failure:
             log.error("on_dead_letter failed for %s: %s", record, summary(failure), extra=fields)

@@ -38,6 +38,9 @@ class Workers(ABC):
     def start(self, function: Callable[[], _Result]) -> Future[_Result]:
         """Runs something that uses the database, for a thread of the consumer's own."""
 
+    def has_lost_one(self) -> bool:
+        return False
+
     def _attempt(self, partition: Partition, raise_if_canceled: Callable[[], None] = lambda: None) -> None:
         if len(records := self.backlog.begin(partition)) == 1:
             self.backlog.end(partition, records[0], self.steps.run(records[0], raise_if_canceled))
@@ -51,29 +54,49 @@ class Threads(Workers):
         self._queue: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         super().__init__(steps, policy, count, lambda partition: self._queue.put(partial(self._take_turn, partition)))
         self._name = name
-        # As daemons, they cannot keep the process alive with a handler that never returns.
-        self._threads = [threading.Thread(target=self._work, name=f"{name}-{n}", daemon=True) for n in range(count)]
-        for thread in self._threads:
-            thread.start()
+        # These serve the other work. They last too, because a connection can belong to its thread.
+        self._others: list[threading.Thread] = []
+        self._other_work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._idle, self._lock, self._is_closed = threading.Semaphore(0), threading.Lock(), False
+        self._threads = [self._new_thread(self._queue, str(n)) for n in range(count)]
 
     def start(self, function: Callable[[], _Result]) -> Future[_Result]:
         future: Future[_Result] = Future()
 
         def run() -> None:
             try:
-                future.set_result(function())
+                settle = partial(future.set_result, function())
             except Exception as error:
-                future.set_exception(error)
+                settle = partial(future.set_exception, error)
+            self._idle.release()  # The caller may start more as soon as it has the result.
+            settle()
 
-        if self._takes_turns:
-            self._queue.put(run)
-        else:
-            threading.Thread(target=run, name=f"{self._name}-database", daemon=True).start()
+        with self._lock:
+            if self._is_closed:
+                future.cancel()
+            elif self._takes_turns:
+                self._queue.put(run)
+            else:
+                if not self._idle.acquire(blocking=False):  # Work that hangs holds up no other.
+                    self._others.append(self._new_thread(self._other_work, "database"))
+                self._other_work.put(run)
         return future
 
-    def _work(self) -> None:
-        while work := self._queue.get():
-            copy_context().run(work)  # Nothing of one event may reach the next.
+    def _new_thread(self, source: queue.SimpleQueue[Callable[[], None] | None], name: str) -> threading.Thread:
+        def serve() -> None:
+            try:
+                while work := source.get():
+                    copy_context().run(work)  # Nothing of one event may reach the next.
+            finally:
+                self.steps.inbox.host.end_thread()
+
+        # A daemon cannot keep the process alive with a handler that never returns.
+        thread = threading.Thread(target=serve, name=f"{self._name}-{name}", daemon=True)
+        thread.start()
+        return thread
+
+    def has_lost_one(self) -> bool:
+        return not all(thread.is_alive() for thread in self._threads)
 
     def _take_turn(self, partition: Partition) -> None:
         turn = self._share.enter()
@@ -93,10 +116,13 @@ class Threads(Workers):
             log.warning("abandoning handlers that outlasted the shutdown; their events will be delivered again")
 
     def close(self) -> None:
-        for _ in self._threads:
-            self._queue.put(None)
+        with self._lock:
+            self._is_closed = True
+        for source, threads in ((self._queue, self._threads), (self._other_work, self._others)):
+            for _ in threads:
+                source.put(None)
         deadline = time.monotonic() + 0.2
-        for thread in self._threads:
+        for thread in self._threads + self._others:
             thread.join(deadline - time.monotonic())
 
 

@@ -60,7 +60,7 @@ class Member:
             )
         self._user_error_cb, self._user_on_commit = settings.get("error_cb"), settings.get("on_commit")
         self._topics: list[str] = []
-        self._has_left = self._has_joined = False
+        self.has_left = self._has_joined = False
         self._is_silent = False  # Kafka has not answered the last commit.
         self._unreadable: dict[str, str] = {}  # These topics are missing or forbidden, and the values say which.
         self._last_topic_check = -math.inf
@@ -83,7 +83,7 @@ class Member:
     @property
     def error(self) -> str | None:
         """Says why the member has no partitions, or cannot work on some."""
-        if self._has_left:
+        if self.has_left:
             return "it has left the group, because every handler is stuck"
         passing = self._error if time.monotonic() < self._error_expires else None
         unreadable = (problem for topic, problem in self._unreadable.items() if not self.monitor.topics.is_new(topic))
@@ -93,7 +93,7 @@ class Member:
     @property
     def is_up(self) -> bool:
         unreachable = self._error and time.monotonic() < self._error_expires
-        return self._has_joined and not self._has_left and not unreachable and not self._assignment.error
+        return self._has_joined and not self.has_left and not unreachable and not self._assignment.error
 
     def subscribe(self, topics: Sequence[str]) -> None:
         if self._latest:  # A topic with positions has been read, even if its offsets have expired or it was recreated.
@@ -213,12 +213,12 @@ class Member:
     def _leave_while_stuck(self) -> None:
         """Polling goes on whatever the handlers do, so Kafka would never give the partitions to a working member."""
         stuck = self._backlog.stuck_for() > self._max_poll_interval
-        if stuck and not self._has_left:
+        if stuck and not self.has_left:
             log.error("every handler has run for longer than max.poll.interval.ms; leaving the group until one ends")
             self._client.unsubscribe()
-        elif self._has_left and not stuck:
+        elif self.has_left and not stuck:
             self.subscribe(self._topics)
-        self._has_left = stuck
+        self.has_left = stuck
 
     def _check_unreadable_topics(self) -> None:
         """The client reports such a topic once, and says nothing when it appears. Its partitions may go to others."""

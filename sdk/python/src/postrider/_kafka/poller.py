@@ -77,6 +77,21 @@ class Poller:
         waiting = tuple(waits(self._workers.backlog.blockers()))
         return Status(error is None, error or (member.error if member else None), waiting, tuple(self._deleted.copy()))
 
+    @property
+    def is_up(self) -> bool:
+        member = self._member
+        works = member and member.is_up and not self._database.error
+        return bool(works and not self._error and not self._workers.backlog.is_stopped)
+
+    @property
+    def is_stuck(self) -> bool:
+        return bool(self._member and self._member.has_left)
+
+    @property
+    def has_died(self) -> bool:
+        """One of the service's callbacks can end a thread, as sys.exit() in an error_cb does."""
+        return not self._thread.is_alive() or self._workers.has_lost_one()
+
     def _get_token(self, get: Callable[[str], object], config: str) -> object:
         """The client hides the cause. Its message could quote a secret."""
         try:
@@ -134,7 +149,5 @@ class Poller:
         for snapshot in self._workers.backlog.snapshots():
             if snapshot.place[0] in blocked:
                 blocked[snapshot.place[0]] += snapshot.waits.overdue
-        member = self._member
-        up = bool(not self._error and member and member.is_up and not self._database.error)
-        lags = member.lags if member else {}
-        metrics.show(up=up, lags=lags, blocked={topic: min(n, MAX_KEYS) for topic, n in blocked.items()})
+        lags = self._member.lags if self._member else {}
+        metrics.show(up=self.is_up, lags=lags, blocked={topic: min(n, MAX_KEYS) for topic, n in blocked.items()})

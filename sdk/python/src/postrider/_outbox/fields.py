@@ -28,7 +28,10 @@ def check_id(name: str, value: object) -> None:
     if type(value) is str or type(value) is int:
         return
     if value is None:
-        raise ValueError(f"{name} is None; call session.flush() first, so that the new row has its id")
+        raise ValueError(
+            f"{name} is None; call session.flush() first, so that the new row has its id, "
+            "or in Django, read the row's pk after save() and before delete()"
+        )
     if isinstance(value, Enum) and str(value) != str(value.value):
         raise TypeError(f"{name} is an enum, whose text is not its value; pass its value")
     is_whole = isinstance(value, Decimal) and value.as_tuple().exponent == 0

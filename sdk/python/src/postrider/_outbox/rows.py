@@ -1,7 +1,7 @@
 """Turns events into rows of an outbox, and inserts those. All values are checked before the first INSERT."""
 
 import uuid
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime, tzinfo
 from itertools import groupby
@@ -16,6 +16,7 @@ from .table import OutboxTable, require_columns
 Row = dict[str, object]
 
 _ARGUMENTS = frozenset(("event_id", "event_type", "payload", "aggregate_type", "aggregate_id", "headers"))
+_PACKET_LENGTH = 1_000_000
 _NULL_BY_DEFAULT = frozenset(("headers", "topic", "message_key", "next_retry_at"))
 
 
@@ -94,3 +95,16 @@ def insert(
             part = [{name: value for name, value in part[0].items() if name not in computed}]
         has_inserted |= connection.insert(outbox, part, computed, unless_taken=unless_taken)
     return has_inserted
+
+
+def packets(rows: list[Row]) -> Iterator[list[Row]]:
+    """Splits rows for an adapter that would send them all at once, beyond MySQL's max_allowed_packet."""
+    packet, size = list[Row](), 0
+    for row in rows:
+        length = sum(len(value) if isinstance(value, str | bytes) else 16 for value in row.values())
+        if packet and size + length > _PACKET_LENGTH:
+            yield packet
+            packet, size = [], 0
+        packet.append(row)
+        size += length
+    yield packet

@@ -53,13 +53,13 @@ class OutboxTable:
 
 
 def describe(connection: Connection, table: TableName) -> OutboxTable:
-    """Asks once for each table and connection."""
-    known: dict[str, OutboxTable] = connection.info.setdefault("postrider_tables", {})
+    """Asks once for each table."""
+    known: dict[str, OutboxTable] = connection.catalog
     database = connection.database
-    if (full_name := quoted(database, table.schema, table.name)) in known:
-        return known[full_name]
+    if described := known.get(full_name := quoted(database, table.schema, table.name)):
+        return described
     query = {"postgres": _POSTGRES, "sqlite": _SQLITE}.get(database, _MYSQL)
-    found = connection.execute(query, {"table": full_name, "schema": table.schema, "name": table.name}).rows
+    found = connection.read_catalog(query, {"table": full_name, "schema": table.schema, "name": table.name}).rows
     rows = {name.lower(): (kind.lower(), collation, writable) for name, kind, collation, writable in found}
     if query is _MYSQL:
         # MySQL hides the columns for which the user has no privilege, so the others must tell.
@@ -78,7 +78,7 @@ def require_columns(connection: Connection, table: TableName, names: Iterable[st
     """On PostgreSQL, an INSERT with an unknown column would abort the caller's transaction."""
     if describe(connection, table).unknown(names) is None:
         return
-    connection.info["postrider_tables"].clear()  # A migration may have added it.
+    connection.catalog.clear()  # A migration may have added it.
     if (unknown := describe(connection, table).unknown(names)) is not None:
         raise TypeError(
             f"{unknown} is not a column of {table} that this user may write; check its spelling. "
@@ -88,7 +88,8 @@ def require_columns(connection: Connection, table: TableName, names: Iterable[st
 
 def describe_ahead(connection: Connection) -> None:
     """Asks before a handler's transaction, whose snapshot MySQL's catalog would start when the handler writes."""
-    if connection.database == "mysql" and "postrider_tables" not in connection.info:
+    if connection.database == "mysql" and "postrider_described" not in connection.info:
         with connection.begin():
             for outbox in connection.outboxes():
                 describe(connection, outbox)
+        connection.info["postrider_described"] = True

@@ -76,7 +76,7 @@ def relocated(sql: str, database: Database, outbox: TableName) -> str:
     return re.sub(rf"--.*|\b(?:outbox_\w+|{VERSION_TABLE})\b", rename, sql)
 
 
-def refuse_another_outbox(outbox: TableName, columns: Collection[str]) -> None:
+def refuse_another_outbox(outbox: TableName, columns: Collection[str], remedy: str) -> None:
     """The files would take any existing table of this name for theirs, and record it as up to date."""
     if "kafka_offset" not in columns:
-        raise RuntimeError(f"the table {outbox} is not Postrider's; to keep it, define its model before add_tables")
+        raise RuntimeError(f"the table {outbox} is not Postrider's; to keep it, {remedy}")

@@ -16,6 +16,7 @@ def sync_session(given: Session | scoped_session[Any], function: str) -> Session
     session = _current(given)
     if isinstance(session, Session):
         return session
+    refuse_django(given)
     if hasattr(session, "sync_session"):
         raise TypeError(f"{function} got an AsyncSession; use await {function}_async(session, ...), or run_sync")
     raise TypeError(
@@ -27,10 +28,16 @@ def sync_session(given: Session | scoped_session[Any], function: str) -> Session
 def async_session(given: AsyncSession | async_scoped_session[Any], function: str) -> AsyncSession:
     session: AsyncSession = _current(given)
     if not hasattr(session, "sync_session"):
+        refuse_django(given)
         raise TypeError(
             f"{function}_async needs an AsyncSession, and got a {type(given).__name__}; with a Session, use {function}"
         )
     return session
+
+
+def refuse_django(given: object) -> None:
+    if hasattr(given, "in_atomic_block"):
+        raise TypeError("this is a connection of Django; import the same name from postrider.django, which takes none")
 
 
 def _current(given: Any) -> Any:  # noqa: ANN401 - The callers check it.

@@ -25,11 +25,9 @@ from sqlalchemy.sql.expression import ReleaseSavepointClause
 from .._base import port
 from .._base.database import Database, TableName
 from .._base.port import Expression, Result
-from .._outbox.rows import Row
+from .._outbox.rows import Row, packets
 from . import private
 from .names import outbox_names, outbox_on
-
-_PACKET_LENGTH = 1_000_000
 
 
 def database_of(dialect: Dialect) -> Database:
@@ -88,7 +86,8 @@ class Adapter(port.Connection):
             statement = statement.values(payload=func.unhex(bindparam("payload")))
             rows = [row | {"payload": cast(bytes, row["payload"]).hex()} for row in rows]
         has_inserted = False
-        for packet in _packets(rows) if driver == "mariadbconnector" else [rows]:
+        # MariaDB's own driver sends all rows in one packet, whatever max_allowed_packet is. The others split them.
+        for packet in packets(rows) if driver == "mariadbconnector" else [rows]:
             result = self.inner.execute(statement, packet, execution_options={"preserve_rowcount": True})
             has_inserted |= result.rowcount != 0
         return has_inserted
@@ -169,19 +168,6 @@ class _UnlessTaken(Insert):
 @compiles(_UnlessTaken)
 def _compile(statement: _UnlessTaken, compiler: SQLCompiler, **options: Any) -> str:  # noqa: ANN401
     return f"{compiler.visit_insert(statement, **options)} ON CONFLICT DO NOTHING"  # type: ignore[no-untyped-call]
-
-
-def _packets(rows: list[Row]) -> Iterator[list[Row]]:
-    """MariaDB's own driver sends all rows in one packet, whatever max_allowed_packet is. The others split them."""
-    packet, size = list[Row](), 0
-    for row in rows:
-        length = sum(len(value) if isinstance(value, str | bytes) else 16 for value in row.values())
-        if packet and size + length > _PACKET_LENGTH:
-            yield packet
-            packet, size = [], 0
-        packet.append(row)
-        size += length
-    yield packet
 
 
 def keep_savepoints(connection: Connection) -> None:

@@ -29,7 +29,8 @@ def create_postrider_tables(
     context = op.get_context()
     table = outbox_on(context.bind, outbox)
     if only != "inbox" and not context.as_sql and (inspector := inspect(op.get_bind())).has_table(*table):
-        files.refuse_another_outbox(table, [column["name"] for column in inspector.get_columns(*table)])
+        columns = [column["name"] for column in inspector.get_columns(*table)]
+        files.refuse_another_outbox(table, columns, "define its model before add_tables")
     for part in [only] if only else files.TABLES:
         for statement in files.statements(database_of(context.dialect), part, table, payload, version):
             op.execute(ddl(statement))

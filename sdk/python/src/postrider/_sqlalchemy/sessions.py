@@ -19,6 +19,7 @@ from .._inbox.batch import Batch
 from .._inbox.handlers import Entry, Event
 from .._inbox.host import ROLLED_BACK, Host
 from . import private
+from .arguments import refuse_django
 from .connection import Adapter, database_of
 from .handler_session import (
     ESCAPES,
@@ -56,6 +57,7 @@ class Sessions(Host):
 
     @classmethod
     def of_sync(cls, source: object) -> Sessions:
+        refuse_django(source)
         app, db = current_flask()
         if db and source in (db.session, db.session.session_factory, *db.engines.values()):
             engine, factory = source if isinstance(source, Engine) else db.engine, db.session.session_factory
@@ -82,6 +84,7 @@ class Sessions(Host):
     def of_async(cls, source: object) -> Sessions:
         from sqlalchemy.ext.asyncio import AsyncEngine, async_scoped_session, async_sessionmaker
 
+        refuse_django(source)
         if isinstance(source, async_scoped_session):
             return replace(cls.of_async(source.session_factory), scoped=source)
         if isinstance(source, AsyncEngine):  # Reading an expired attribute would fail in async code.
@@ -98,6 +101,10 @@ class Sessions(Host):
 
     def connect(self) -> Adapter:
         return Adapter(self.engine.connect())
+
+    def end_thread(self) -> None:
+        if self.async_engine:
+            self.engine.dispose()
 
     def run(
         self,

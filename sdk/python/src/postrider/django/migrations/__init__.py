@@ -1,0 +1,1 @@
+"""Each brings the tables up to a version of the schema."""
