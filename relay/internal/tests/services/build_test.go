@@ -61,6 +61,14 @@ var python = built("venv/bin/python", `python3 -c 'import ensurepip, sys; sys.ex
 	"$OUT/venv/bin/pip" install --quiet --no-compile -r "$EXAMPLES/sqlalchemy/requirements.txt" -r testdata/python/requirements.txt
 	[ -f "$EXAMPLES/sqlalchemy/postrider.py" ] || "$OUT/venv/bin/pip" install --quiet --no-compile "$EXAMPLES/../sdk/python"`)
 
+var pythonWithMySQLClient = built("venv/bin/python", "pkg-config --exists libmariadb",
+	`"$OUT/venv/bin/pip" install --quiet "$(grep ^mysqlclient `+checkout+`/sdk/python/requirements-compiled.txt)"`)
+
+func djangoPython(t testing.TB) string {
+	python(t)
+	return pythonWithMySQLClient(t)
+}
+
 // springShop builds the shop on a generation of Boot, or as it is in the release of a commit.
 func springShop(kind string) func(testing.TB) string {
 	return built(kind+"/shop/target/shop.jar", "command -v mvn && command -v javac", "sh testdata/spring/build.sh "+kind)
@@ -102,6 +110,9 @@ func command(t testing.TB, language string, v variant) []string {
 	}
 	if language == "async" {
 		return append([]string{python(t), "testdata/python/async_shop.py"}, args...)
+	}
+	if language == "django" {
+		return append([]string{djangoPython(t), "testdata/python/django_shop.py"}, args...)
 	}
 	if language == "python" {
 		return append([]string{python(t)}, map[variant][]string{

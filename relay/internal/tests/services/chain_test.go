@@ -41,7 +41,7 @@ func TestChain_AppliesEachEventOnceAndInOrder(t *testing.T) {
 		require.NoError(t, err)
 	}
 	for n := range uint64(seeds) {
-		for _, language := range []string{"go", "python", "async", "spring"} {
+		for _, language := range []string{"go", "python", "async", "django", "spring"} {
 			seed := tier.Seed(t) + n
 			dialect := []string{"mysql", "postgres"}[seed%2]
 			t.Run(fmt.Sprintf("%s/%s/seed=%d", language, dialect, seed), func(t *testing.T) {

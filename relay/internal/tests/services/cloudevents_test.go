@@ -49,7 +49,7 @@ func TestCloudEvents_AGroupThatTheStatisticsLackIsNotScanned(t *testing.T) {
 	tier.Wide(t)
 	t.Parallel()
 	const analyzed, own, sent = 50000, 5000, 60
-	for _, language := range []string{"go", "python", "async", "spring"} {
+	for _, language := range []string{"go", "python", "async", "django", "spring"} {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, language, "postgres")

@@ -19,7 +19,7 @@ const (
 // "spring3" is the starter on Boot 3.5, which only the full tier runs.
 var databases = map[string][]string{
 	"go": {"postgres", "mysql", "sqlite"}, "python": {"postgres", "mysql", "sqlite"}, "async": {"postgres", "mysql", "sqlite"},
-	"spring": {"mysql", "postgres"}, "spring3": {"mysql", "postgres"},
+	"django": {"postgres", "mysql", "sqlite"}, "spring": {"mysql", "postgres"}, "spring3": {"mysql", "postgres"},
 }
 
 var contract = []struct {
@@ -127,7 +127,7 @@ func TestContract(t *testing.T) {
 func TestContract_HoldsWithBatches(t *testing.T) {
 	tier.Wide(t)
 	t.Parallel()
-	for _, language := range []string{"python", "async", "spring"} {
+	for _, language := range []string{"python", "async", "django", "spring"} {
 		for i, dialect := range databases[language] {
 			for _, c := range contract {
 				if slices.Contains(c.not, dialect) {

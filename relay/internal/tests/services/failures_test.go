@@ -71,7 +71,7 @@ func garbledHeaderName(w *world) {
 		return e
 	}
 	garbled := send("caf\xe9")
-	if w.language != "python" && w.language != "async" {
+	if w.language == "go" || isSpring(w.language) {
 		w.expect(garbled, send("café"))
 		w.settle()
 		return

@@ -12,7 +12,7 @@ import (
 func TestContract_HoldsBehindProxies(t *testing.T) {
 	tier.Wide(t)
 	t.Parallel()
-	for _, language := range []string{"go", "python", "async", "spring"} {
+	for _, language := range []string{"go", "python", "async", "django", "spring"} {
 		for name, use := range map[string]func(*world){"Pgpool": (*world).splitReads, "PgBouncer": (*world).rotateSessions} {
 			t.Run(language+"/"+name, func(t *testing.T) {
 				t.Parallel()

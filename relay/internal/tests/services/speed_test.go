@@ -31,7 +31,7 @@ func BenchmarkConsumers(b *testing.B) {
 	source.create()
 	source.fillTopic()
 	for _, dialect := range []string{"postgres", "mysql"} {
-		for _, language := range []string{"python", "async", "spring"} {
+		for _, language := range []string{"python", "async", "django", "spring"} {
 			b.Run(dialect+"/"+language, func(b *testing.B) { compareConsumers(b, language, dialect, source.name) })
 		}
 	}
@@ -124,6 +124,8 @@ func (w *world) contender(b *testing.B, isLoop bool) []string {
 		return append(command(b, "spring", current), "--spring.profiles.active=loop", "--spring.kafka.listener.auto-startup=false")
 	case w.language == "spring":
 		return append(command(b, "spring", current), "--postrider.concurrency=1")
+	case w.language == "django":
+		return []string{djangoPython(b), "testdata/python/django_speed.py", map[bool]string{true: "loop", false: "library"}[isLoop]}
 	case w.language == "async" && isLoop:
 		python(b)
 		return []string{pythonWithFastStream(b), "testdata/python/speed.py", "faststream"}

@@ -1,12 +1,12 @@
-"""Runs the script or module that its arguments name, with batch=100 as the default of both consumers."""
+"""Runs the script or module that its arguments name, with batch=100 as the default of every consumer."""
 
 import runpy
 import sys
 from functools import partialmethod
 
-from postrider import AsyncConsumer, Consumer
+from postrider import AsyncConsumer, Consumer, django
 
-for consumer in (Consumer, AsyncConsumer):
+for consumer in (Consumer, AsyncConsumer, django.Consumer):
     consumer.__init__ = partialmethod(consumer.__init__, batch=100)
 
 if sys.argv[1] == "-m":
