@@ -3,8 +3,8 @@
 import inspect
 import json
 import re
+import signal
 import subprocess
-import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -27,6 +27,7 @@ from postrider import (
     RetryAfter,
     add_tables,
     cancel_event,
+    run,
     write_event,
     write_events,
 )
@@ -89,9 +90,8 @@ def answer(_, event):
         raise PermanentError("the account is closed")
 
 
-def consume(engine: Engine, brokers: str, stop: threading.Event) -> None:
-    with Consumer(engine, handlers, kafka={"bootstrap.servers": brokers}, group="inventory", topics=["Order-events"]):
-        stop.wait()
+def consume(engine: Engine, brokers: str) -> None:
+    run(Consumer(engine, handlers, kafka={"bootstrap.servers": brokers}, group="inventory", topics=["Order-events"]))
 
 
 def remind(session: Session, order: Order) -> None:
@@ -200,16 +200,19 @@ def dev(db, tmp_path, monkeypatch):
 @wide
 @once_on("sqlite")
 def test_an_encrypted_field_reaches_only_the_consumer_with_the_keys(db, dev):
-    engine, kafka, stop = db.observer, {"bootstrap.servers": dev}, threading.Event()
-    with Session(engine) as session, session.begin():
-        place_order(session, OrderPlaced(no="42", sku="TEA"))
-    with ThreadPoolExecutor() as pool:
-        running = pool.submit(consume, engine, dev, stop)
+    def interrupt():
         try:
             until(lambda: db.count("inbox_parked"))
         finally:
-            stop.set()
-        running.result()
+            signal.raise_signal(signal.SIGINT)
+
+    engine, kafka = db.observer, {"bootstrap.servers": dev}
+    with Session(engine) as session, session.begin():
+        place_order(session, OrderPlaced(no="42", sku="TEA"))
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(interrupt)
+        consume(engine, dev)
+        waiting.result()
     db.postrider("deadletters", "replay", "--group", "inventory", "--all", "--yes", "--bootstrap-servers", dev)
     consumer = Consumer(engine, handlers, kafka=kafka, group="inventory", topics=["Order-events"], key_file="keys.json")
     with consumer:

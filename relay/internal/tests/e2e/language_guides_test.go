@@ -30,6 +30,15 @@ func TestLanguageGuide_EndsWithADeadLetterReplayedInTheConsole(t *testing.T) {
 	}
 }
 
+func TestDjangoGuide_EndsWithAnAppliedEvent(t *testing.T) {
+	tier.Wide(t)
+	t.Parallel()
+	needExampleRuntime(t, "sqlalchemy")
+	g := newGuideReader(newRig(t, onSQLite))
+	g.follow("django")
+	require.Contains(t, g.seen, "(1, 'black tea')\n")
+}
+
 type guideReader struct {
 	*rig
 	addresses               *strings.Replacer
@@ -59,6 +68,7 @@ func newGuideReader(r *rig) *guideReader {
 	return &guideReader{rig: r, addresses: strings.NewReplacer(
 		"postrider dev", "postrider dev --kafka-listen "+kafka+" --listen "+testport.Reserve(r.t).String(),
 		"127.0.0.1:9092", kafka,
+		" --reload", "", // The reloader's child would outlive the test.
 		"8000", strings.TrimPrefix(service, "127.0.0.1:"),
 		"mysql://app:password@127.0.0.1:3306/shop", r.url,
 	)}
@@ -67,7 +77,6 @@ func newGuideReader(r *rig) *guideReader {
 func (g *guideReader) follow(page string) {
 	text, err := os.ReadFile(filepath.Join(checkout, "docs/start", page+".md"))
 	require.NoError(g.t, err)
-	files := map[string]string{}
 	steps := regexp.MustCompile(`(?s)\n## 1\. .*?\n## \D`).FindString(string(text))
 	for _, block := range regexp.MustCompile("(?s)(.*?)\n```(\\w+)\n(.*?)```").FindAllStringSubmatch(steps, -1) {
 		prose, language, code := block[1], block[2], g.addresses.Replace(block[3])
@@ -84,9 +93,10 @@ func (g *guideReader) follow(page string) {
 			name := regexp.MustCompile("`([^`]+)`:\n$").FindStringSubmatch(prose)
 			require.NotNil(g.t, name, "no file name comes before: %s", code)
 			if strings.HasSuffix(prose, "Add this to "+name[0]) {
-				code = files[name[1]] + "\n" + code
+				before, err := os.ReadFile(filepath.Join(g.dir, name[1]))
+				require.NoError(g.t, err)
+				code = string(before) + "\n" + code
 			}
-			files[name[1]] = code
 			g.saveFile(name[1], code)
 		}
 	}
@@ -98,9 +108,9 @@ func (g *guideReader) enter(command string) {
 	switch {
 	case strings.HasPrefix(command, "postrider dev"):
 		g.console = g.startBinary(bash, "-c", "exec "+command).awaitOutput(`Console +(\S+)\n`)[1]
-	case strings.HasPrefix(command, ".venv/bin/uvicorn"), strings.HasPrefix(command, "java "):
+	case strings.HasPrefix(command, ".venv/bin/uvicorn"), strings.HasPrefix(command, "java "), strings.Contains(command, "postrider_consume"):
 		g.service = g.startBinary(bash, "-c", "exec >&2 "+command)
-		g.service.awaitLog("Uvicorn running|Started Application")
+		g.service.awaitLog("Uvicorn running|Started Application|consumer search started")
 	default:
 		p := g.startBinary(bash, "-ec", command)
 		g.awaitWithin(5*waitLimit, command, p.isOver) // A first build downloads its dependencies.
