@@ -31,7 +31,8 @@ def add(session, order):
 
 
 def sessions():
-    return sessionmaker(create_engine(url.set(drivername="mysql+pymysql" if mysql else "postgresql+psycopg", query={})))
+    driver = f"mysql+{os.environ.get('MYSQL_DRIVER', 'pymysql')}" if mysql else "postgresql+psycopg"
+    return sessionmaker(create_engine(url.set(drivername=driver, query={})))
 
 
 def async_sessions():
