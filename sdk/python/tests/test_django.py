@@ -119,6 +119,7 @@ def test_the_reloader_hands_the_partitions_over(db, tmp_path):
         process.wait()
         shop.admin.delete_topics([shop.name, f"{shop.name}.dead", f"{shop.name}.replay"])[shop.name].result()
     assert "did not hand it over" not in log.read_text()
+    assert log.read_text().endswith(" stopped\n")
 
 
 def test_sqlalchemys_side_names_the_right_package():

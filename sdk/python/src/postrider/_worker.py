@@ -17,7 +17,7 @@ log = logging.getLogger("postrider")
 
 AnyConsumer = InThreads[Any] | InTasks[Any]
 
-_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
 def run(*consumers: AnyConsumer, listen: str | None = None) -> None:
@@ -90,10 +90,10 @@ class Worker:
 def _stopped_by_signals(worker: Worker) -> Iterator[None]:
     def stop(*_: object) -> None:
         worker.is_stopping = True
-        for number in _SIGNALS:
+        for number in SIGNALS:
             signal.signal(number, signal.SIG_DFL)
 
-    before = {number: signal.signal(number, stop) for number in _SIGNALS}
+    before = {number: signal.signal(number, stop) for number in SIGNALS}
     try:
         yield
     finally:

@@ -72,7 +72,7 @@ def test_an_event_is_applied_whole_or_not_at_all(topic, batch):
     topic.run(handle, "first", *(each for name in MISTAKES for each in (name, f"after {name}")), batch=batch)
     assert topic.dead.keys() == MISTAKES.keys()
     assert titles() == hooks == [event.key for event in written_events()] == good
-    assert "catch errors only outside `with transaction.atomic():`" in str(topic.dead["swallow"])
+    assert "wrap a statement that may fail in `with transaction.atomic():`" in str(topic.dead["swallow"])
 
 
 @with_batches

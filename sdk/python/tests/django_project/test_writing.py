@@ -5,6 +5,7 @@ from decimal import Decimal
 
 import pytest
 from conftest import column, committing, only_on, rolled_back
+from django import forms
 from django.db import DatabaseError, connection, models, transaction
 from django.db.models.functions import Now
 from django.db.models.signals import post_delete, post_save
@@ -107,6 +108,22 @@ def test_values_arrive_whole():
     assert json.loads(event.payload) == {"text": text, "at": "2027-01-01T01:01:01.123456Z", "price": "1.10"}
 
 
+@rolled_back
+def test_a_forms_errors_are_refused_and_not_emptied():
+    class Form(forms.Form):
+        number = forms.IntegerField()
+
+    class Tags(list):
+        pass
+
+    errors = Form({"number": "x"}).errors
+    with transaction.atomic():
+        with pytest.raises(TypeError, match=r"payload\.errors\.number is a ErrorList.* pass list"):
+            emit(payload={"errors": errors})
+        emit(payload={"number": list(errors["number"]), "tags": Tags("a")})
+    assert json.loads(written_events()[0].payload) == {"number": ["Enter a whole number."], "tags": ["a"]}
+
+
 @only_on("mysql", "sqlite")
 @rolled_back
 def test_bytes_stay_bytes():
@@ -190,3 +207,17 @@ def test_it_does_not_guess_between_databases(settings):
     with transaction.atomic():
         emit(7)
     assert (keys(), keys("other")) == (["7"], ["3"])
+
+
+@committing
+def test_a_row_that_was_just_saved_elsewhere_needs_using():
+    with transaction.atomic():
+        Audit().save(using="other")
+        with pytest.raises(RuntimeError, match="could mean the databases 'default' and 'other'"):
+            emit(1)
+        Article.objects.create(title="a")
+        emit(2)
+        Audit().save(using="other")
+    with transaction.atomic():  # The save was part of an earlier transaction.
+        emit(3)
+    assert keys() == ["2", "3"]

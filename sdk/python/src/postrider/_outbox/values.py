@@ -90,6 +90,10 @@ def findings(value: object, dump: object, config: Mapping[str, Any] | None) -> I
     if isinstance(dump, dict):
         yield from _in_object(value, dump, config)
     elif isinstance(dump, list | tuple | set | frozenset):
+        if isinstance(value, list) and len(value) != list.__len__(value):  # Django's ErrorList is such a class.
+            yield Finding(
+                "", Lost(f"is a {type(value).__name__}, whose items would be left out; pass list() of it"), None
+            )
         items = value if isinstance(value, list | tuple) and len(value) == len(dump) else (None,) * len(dump)
         for item, dumped in zip(items, dump, strict=True):
             if type(dumped) not in _SAFE:

@@ -23,8 +23,8 @@ from . import _private
 from ._settings import read_settings
 
 ROLLED_BACK = (
-    "the transaction was rolled back in the handler; "
-    "raise instead of calling set_rollback, and catch errors only outside `with transaction.atomic():`"
+    "the transaction was rolled back in the handler; raise instead of calling set_rollback, "
+    "and wrap a statement that may fail in `with transaction.atomic():`, with your try around that block"
 )
 
 _VALUE = re.compile(r"(?<![:\w\\]):(\w+)")

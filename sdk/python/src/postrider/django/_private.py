@@ -18,6 +18,11 @@ def is_atomic(wrapper: Any) -> bool:  # noqa: ANN401
     return any(not block._from_testcase for block in wrapper.atomic_blocks)
 
 
+def transaction_of(wrapper: Any) -> object:  # noqa: ANN401
+    """Returns an object that Django replaces when the transaction ends."""
+    return wrapper.run_on_commit
+
+
 def check_health(wrapper: Any) -> None:  # noqa: ANN401
     """Does for CONN_HEALTH_CHECKS what the start of a request does."""
     wrapper.health_check_done = False

@@ -15,6 +15,8 @@ from . import _private
 from ._connection import Adapter
 
 _HANDLING: ContextVar[Handling | None] = ContextVar("postrider_handling", default=None)
+# This is the alias of the last save(), and the transactions that were open then.
+_SAVED: ContextVar[tuple[str, list[object]]] = ContextVar("postrider_saved")
 
 
 class Handling:
@@ -79,7 +81,7 @@ def locate(using: str | None, function: str) -> Adapter:
     """Returns the connection in whose transaction the caller makes its changes."""
     if (connection := handlers_connection()) and using in (None, connection.wrapper.alias):
         return connection
-    wrapper = connections[using or only_database(function)]
+    wrapper = connections[using or only_database(function, *_just_saved())]
     if not _private.is_atomic(wrapper):
         block = (
             "transaction.atomic()" if wrapper.alias == DEFAULT_DB_ALIAS else f"transaction.atomic({wrapper.alias!r})"
@@ -92,11 +94,25 @@ def locate(using: str | None, function: str) -> Adapter:
     return Adapter(wrapper)
 
 
-def only_database(function: str) -> str:
+def note_save(*, using: str, **_: object) -> None:
+    """A row can choose its own database, by its origin or through a router's hints."""
+    _SAVED.set((using, _open_transactions()))
+
+
+def _just_saved() -> list[str]:
+    alias, then = _SAVED.get(("", []))
+    return [alias] if then and any(one is other for one in then for other in _open_transactions()) else []
+
+
+def _open_transactions() -> list[object]:
+    return [_private.transaction_of(w) for w in connections.all(initialized_only=True) if _private.is_atomic(w)]
+
+
+def only_database(function: str, *also: str) -> str:
     """Any database that is in a transaction, or that a router writes, could hold the caller's change."""
     if len(connections.settings) == 1:
         return DEFAULT_DB_ALIAS
-    found = {each.alias for each in connections.all(initialized_only=True) if _private.is_atomic(each)}
+    found = {each.alias for each in connections.all(initialized_only=True) if _private.is_atomic(each)}.union(also)
     remedy = "pass using= with the alias of the one that has the change and its outbox"
     try:
         found.update(map(router.db_for_write, apps.get_models() if settings.DATABASE_ROUTERS else ()))

@@ -1,5 +1,9 @@
 """Runs the consumers that the setting POSTRIDER lists."""
 
+import os
+import signal
+import subprocess
+import sys
 import threading
 from typing import Any
 
@@ -8,10 +12,12 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import connections
 from django.utils import autoreload
 
-from ...._worker import Worker, run
+from ...._worker import SIGNALS, Worker, run
 from ..._consumer import Consumer
 from ..._groups import consumer_of
 from ..._settings import read_settings
+
+_CHANGED = 3  # The reloader exits with this code.
 
 
 class Command(BaseCommand):
@@ -25,7 +31,9 @@ class Command(BaseCommand):
 
     def handle(self, *, groups: list[str], listen: str | None, reload: bool, **_: Any) -> None:  # noqa: ANN401
         try:
-            if reload:
+            if reload and os.environ.get(autoreload.DJANGO_AUTORELOAD_ENV) != "true":
+                _restart_on_changes()
+            elif reload:
                 self._run_with_reloader(groups, listen)
             else:
                 run(*self._consumers(groups), listen=listen)
@@ -57,6 +65,21 @@ class Command(BaseCommand):
         try:
             autoreload.run_with_reloader(work)
         finally:  # Unless they leave their groups, the next process waits for their partitions.
+            for number in SIGNALS:  # Ctrl-C arrives twice, because the parent passes it on.
+                signal.signal(number, signal.SIG_IGN)
             for worker in workers:
                 worker.is_stopping = True
             running.acquire()
+
+
+def _restart_on_changes() -> None:
+    """Django's own parent process kills its child at a signal, before the consumers can leave their groups."""
+    code = _CHANGED
+    while code == _CHANGED:
+        child = subprocess.Popen(
+            autoreload.get_child_arguments(), env=os.environ | {autoreload.DJANGO_AUTORELOAD_ENV: "true"}
+        )
+        for number in SIGNALS:
+            signal.signal(number, lambda *_, child=child: child.terminate())
+        code = child.wait()
+    sys.exit(code)
