@@ -54,6 +54,7 @@ class BaseConsumer(ABC, Generic[Source]):
         unknown_type_for: timedelta = timedelta(minutes=15),
         create_topics: bool = False,
         concurrency: int = 1,
+        partition_concurrency: int = 1,
         batch: int = 1,
         on_dead_letter: OnDeadLetter | None = None,
         continue_on_loss: bool = False,
@@ -73,7 +74,9 @@ class BaseConsumer(ABC, Generic[Source]):
             retry_for: How long a failing handler is retried. An unavailable database is retried without limit.
             unknown_type_for: How long a type without a handler is retried. This should outlast a deploy.
             create_topics: Whether to create missing `topics` too. The dead-letter and replay topics always are.
-            concurrency: How many partitions run at once. It stays below the pool's limit, and is 1 on SQLite.
+            concurrency: How many handlers run at once. It stays below the pool's limit, and is 1 on SQLite.
+            partition_concurrency: How many of those may be for one partition, each with another key. It suits handlers
+                that wait, and cannot be combined with batch or "hold".
             batch: How many events of a partition may share a transaction. If one fails, the handlers before it run
                 again.
             on_dead_letter: Is called with the event and the exception, once a dead letter is stored.
@@ -105,6 +108,7 @@ class BaseConsumer(ABC, Generic[Source]):
             raise ValueError(f"concurrency is {concurrency!r}; use a whole number of at least 1")
         if not isinstance(batch, int) or not 1 <= batch <= MAX_BATCH:
             raise ValueError(f"batch is {batch!r}; use a whole number from 1 to {MAX_BATCH}")
+        _check_partition_concurrency(partition_concurrency, concurrency, batch, on_failure)
         if not isinstance(shutdown_timeout, timedelta) or shutdown_timeout < timedelta(0):
             raise ValueError(f"shutdown_timeout is {shutdown_timeout!r}; use one such as timedelta(seconds=30)")
         for name, limit in (("retry_for", retry_for), ("unknown_type_for", unknown_type_for)):
@@ -120,8 +124,9 @@ class BaseConsumer(ABC, Generic[Source]):
             host, handlers, group, list(topics), on_failure, keeps_positions=not continue_on_loss, reader=reader
         )
         self._steps = Steps(inbox, batch, on_failure, on_dead_letter, group)
-        self._policy = Policy(on_failure, retry_for.total_seconds(), unknown_type_for.total_seconds())
         self._concurrency = _fit_concurrency(host, concurrency)
+        keys_at_once = min(partition_concurrency, self._concurrency)
+        self._policy = Policy(on_failure, retry_for.total_seconds(), unknown_type_for.total_seconds(), keys_at_once)
         self._shutdown_timeout = shutdown_timeout.total_seconds()
         self._kafka, self._group, self._topics, self._create_topics = dict(kafka), group, list(topics), create_topics
         self._poller: Poller | None = None
@@ -218,6 +223,17 @@ def _check_threads() -> None:
             "gevent or eventlet has patched threading, and a consumer needs real threads; "
             "run it in a process of its own, without monkey patching"
         )
+
+
+def _check_partition_concurrency(keys: int, concurrency: int, batch: int, on_failure: OnFailure) -> None:
+    if not isinstance(keys, int) or keys < 1:
+        raise ValueError(f"partition_concurrency is {keys!r}; use a whole number of at least 1")
+    if keys > concurrency:
+        raise ValueError(f"partition_concurrency is {keys}, but concurrency only {concurrency}; raise that too")
+    if keys > 1 and batch > 1:
+        raise ValueError("a batch runs its events one at a time; use partition_concurrency or batch, but not both")
+    if keys > 1 and on_failure == "hold":
+        raise ValueError('"hold" keeps the order of a whole partition; use it or partition_concurrency, but not both')
 
 
 def _fit_concurrency(host: Host, wanted: int) -> int:

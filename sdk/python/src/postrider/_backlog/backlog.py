@@ -1,7 +1,7 @@
 """The fetched records, between the thread that polls Kafka and the workers that run handlers.
 
-Each partition has at most one record or batch at work. Workers call begin and end, and the polling thread calls the
-rest. Nothing here waits or does I/O, so a wait for a retry holds no worker.
+Each key has at most one record at work, and by default so has each partition. Workers call begin and end, and the
+polling thread calls the rest. Nothing here waits or does I/O, so a wait for a retry holds no worker.
 """
 
 import math
@@ -44,7 +44,8 @@ class Backlog:
         place = record.topic, record.partition
         with self._lock:
             if not (partition := self._assigned.get(place)):
-                partition = self._assigned[place] = Partition(place, as_one_key=self._policy.on_failure == "hold")
+                holds, width = self._policy.on_failure == "hold", self._policy.keys_at_once
+                partition = self._assigned[place] = Partition(place, width, as_one_key=holds)
             partition.add(record, self._now())
             self._advance(partition)
 
@@ -65,41 +66,45 @@ class Backlog:
             records = partition.begin(record, min(self._batch, partition.pace), self._now())
             record.attempts += record.step is Step.ATTEMPT and len(records) == 1
             self._running[partition.place] = partition
+            self._advance(partition)
             return records
 
     def reach(self, partition: Partition, record: Delivery) -> None:
         """Names the event of a batch whose handler runs next. If the batch fails, it will not be in another."""
         with self._lock:
-            partition.running, record.began, record.is_alone = record, self._now(), True
+            partition.running = {record: partition.running.popitem()[1]}
+            record.began, record.is_alone = self._now(), True
 
     def end_batch(self, partition: Partition, records: list[Delivery], finished: int | None) -> None:
         """Takes the number of finished records, or None after a failure, which uses no attempt."""
         with self._lock:
             now, begun = self._now(), sum(record.is_alone for record in records)
+            took = now - partition.running.popitem()[1]
             for record in records[: finished or 0]:
                 partition.finish(record, now)
             for record in records if finished is None and not begun else ():  # No handler can be at fault.
                 record.is_alone = True
             partition.put_back(records[finished or 0 :])
-            partition.owed -= now - partition.began
-            self._release(partition, finished or begun)
+            partition.owed -= took
+            self._release(partition, finished or begun, took)
 
-    def _release(self, partition: Partition, events: int) -> None:
-        del self._running[partition.place]
-        partition.running = None
-        partition.pace = max(1, int(events * _BATCH_TIME / max(self._now() - partition.began, 1e-6)))
+    def _release(self, partition: Partition, events: int, took: float) -> None:
+        if not partition.running:
+            del self._running[partition.place]
+        partition.pace = max(1, int(events * _BATCH_TIME / max(took, 1e-6)))
         if current := self._assigned.get(partition.place):
             self._advance(current)
 
     def end(self, partition: Partition, record: Delivery, error: BaseException | None) -> None:
         with self._lock:
             now = self._now()
-            took = now - partition.began
+            took = now - partition.running.pop(record)
             if record.is_retried:  # Retries get at most half of the time, so that they cannot starve the rest.
                 self._retries_resume = now + min(took / self._workers, _LONGEST_REST)
                 # Where many keys keep failing, a new event is more likely to succeed, and gets up to ten times as much.
                 weight = min(1 + partition.waiting_keys // 100, 10) if error else 1
-                partition.owed = min(max(took * weight, 1e-9), _LONGEST_REST)
+                owed = min(max(took * weight, 1e-9), _LONGEST_REST)
+                partition.owed = min(max(partition.owed, 0) + owed, owed * partition.width)
             else:
                 partition.owed -= took
             partition.outage = record if isinstance(error, UnreachableError) else None
@@ -108,7 +113,7 @@ class Backlog:
             else:
                 self._fail(record, error, took, now)
                 partition.wait(record)
-            self._release(partition, 1)
+            self._release(partition, 1, took)
 
     def tick(self) -> tuple[list[Delivery], float]:
         """Submits the retries that are due. Returns the records to copy, and the seconds until the next tick."""
@@ -161,8 +166,8 @@ class Backlog:
         """Also stops an attempt that has not reached the database yet."""
         self.hold([place])
         with self._lock:
-            if (partition := self._running.get(place)) and partition.running:
-                partition.running.is_halted = True
+            for record in self._running[place].running if place in self._running else ():
+                record.is_halted = True
 
     def oldest(self, place: Place, otherwise: int) -> int:
         """Returns the offset of the first unfinished record."""
@@ -192,9 +197,8 @@ class Backlog:
     def stuck_for(self) -> float:
         """Returns how long no worker has been free."""
         with self._lock:
-            if len(self._running) < self._workers:
-                return 0
-            return self._now() - max(partition.began for partition in self._running.values())
+            began = [at for partition in self._running.values() for at in partition.running.values()]
+            return self._now() - max(began) if len(began) >= self._workers else 0
 
     def _fail(self, record: Delivery, error: BaseException, took: float, now: float) -> None:
         if record.step is Step.PARK:
@@ -214,7 +218,9 @@ class Backlog:
         return partition.next(self._now(), self._retries_resume, only_letters=self.is_stopped or partition.closing)
 
     def _advance(self, partition: Partition) -> None:
+        if partition.queued or len(partition.running) >= partition.width:
+            return
         # After a rebalance, an attempt from the partition's previous assignment may still be running.
-        if not partition.queued and partition.place not in self._running and self._next(partition):
+        if self._running.get(partition.place, partition) is partition and self._next(partition):
             partition.queued = True
             self._submit(partition)

@@ -130,6 +130,9 @@ class Delivery:
             self.type, self.origin_topic = sys.intern(self.type), sys.intern(self.origin_topic)
             self.size = _PACKED_OVERHEAD_BYTES + len(self.key or b"") + len(self.value or b"") + len(packed.data)
 
+    def unpack(self) -> None:
+        self._headers = self.headers
+
     def name(self, event_id: str, event_type: str) -> None:
         self.id = "" if len(event_id) > 255 or "\0" in event_id else event_id  # The inbox could not store those.
         self.type = event_type

@@ -1,4 +1,4 @@
-"""The unfinished records of one assignment of a partition. They run in order, but step around the keys that wait."""
+"""The unfinished records of one assignment of a partition. They begin in order, but step around keys that wait."""
 
 import heapq
 import math
@@ -47,8 +47,8 @@ class Timers:
 
 
 class Partition:
-    def __init__(self, place: Place, *, as_one_key: bool) -> None:
-        self.place, self._as_one_key = place, as_one_key
+    def __init__(self, place: Place, width: int, *, as_one_key: bool) -> None:
+        self.place, self.width, self._as_one_key = place, width, as_one_key
         self._fresh: deque[Delivery] = deque()
         self._waiting: dict[Hashable, list[Delivery]] = {}
         self._unfinished: OrderedDict[int, Delivery] = OrderedDict()
@@ -60,8 +60,7 @@ class Partition:
         self._summary = Waits(), -math.inf
         self.size = self.fresh_size = 0
         self.queued = self.closing = False
-        self.running: Delivery | None = None
-        self.began = 0.0
+        self.running: dict[Delivery, float] = {}  # These have the time at which their step began.
         self.pace = 1  # So many events would have fitted the time of a batch in the last step.
         self.owed = 0.0  # New records go first for so many seconds of work, because a retry has had its turn.
         self.outage: Delivery | None = None  # Only this record is tried, until it reaches the database.
@@ -86,7 +85,8 @@ class Partition:
     def next(self, now: float, retries_resume: float, *, only_letters: bool) -> Delivery | None:
         """Returns the record that should run."""
         if record := self.outage:
-            return record if record.retry_at <= now and (record.step is Step.PARK or not only_letters) else None
+            is_due = record.retry_at <= now and record not in self.running
+            return record if is_due and (record.step is Step.PARK or not only_letters) else None
         if not self._waiting:
             return self._fresh[0] if self._fresh and not only_letters else None
         while self._fresh and (queue := self._waiting.get(self._key(self._fresh[0]))):
@@ -107,18 +107,23 @@ class Partition:
         """Returns when a record is due. Behind a handler that takes long, it is looked for less and less often."""
         due = min(self._parks.soonest(), max(self._retries.soonest(), retries_resume))
         due = self.outage.retry_at if self.outage else due
-        return min(self._copies.soonest(), max(due, 2 * now - self.began) if self.running else due)
+        if len(self.running) >= self.width or self.outage in self.running:
+            due = max(due, 2 * now - max(self.running.values()))
+        return min(self._copies.soonest(), due)
 
     def begin(self, first: Delivery, limit: int, now: float) -> list[Delivery]:
         """Returns the record, and those that can follow it in its transaction."""
         limit, records = limit if first.can_share else 1, [first]
-        self.running, self.began = first, now
+        self.running[first] = now
         first.turn += 1
+        first.unpack()
         if first.began is None:
             first.began = now
         if queue := self._waiting.get(self._key(first)):
             return records + list(takewhile(lambda record: record.can_share, islice(queue, 1, limit)))
         self._take_fresh()
+        if self.width > 1:  # A running key counts as waiting, so its later records queue behind this one.
+            self._waiting[self._key(first)] = [first]
         while len(records) < limit and self._fresh and self._fresh[0].can_share:
             record = self._take_fresh()
             if queue := self._waiting.get(self._key(record)):
@@ -180,12 +185,13 @@ class Partition:
         return Snapshot(self.place, offset, epoch, not oldest, now - self._moved if oldest else 0, self._summary[0])
 
     def blockers(self, now: float) -> Iterator[Blocker]:
-        """Yields a running record first, and then the keys in the order in which they began to wait."""
-        if (running := self.running) and running.began is not None:
-            behind = len(self._waiting.get(self._key(running), [running])) - 1
-            yield Blocker(running, now - running.began, now - self.began, running.retry_at - now, behind)
+        """Yields the running records first, and then the keys in the order in which they began to wait."""
+        for running, began in self.running.items():
+            if running.began is not None:
+                behind = len(self._waiting.get(self._key(running), [running])) - 1
+                yield Blocker(running, now - running.began, now - began, running.retry_at - now, behind)
         for queue in self._waiting.values():
-            if (record := queue[0]).began is not None and record is not running:
+            if (record := queue[0]).began is not None and record not in self.running:
                 yield Blocker(record, now - record.began, None, record.retry_at - now, len(queue) - 1)
 
     def _key(self, record: Delivery) -> Hashable:

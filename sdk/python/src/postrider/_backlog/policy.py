@@ -27,6 +27,7 @@ class Policy:
     on_failure: OnFailure
     retry_for: float
     unknown_type_for: float
+    keys_at_once: int = 1  # So many keys of a partition may be at work.
     _unknown_since: dict[str, float] = field(default_factory=dict)
 
     def pause(self, record: Delivery, error: BaseException, took: float, now: float) -> float | None:

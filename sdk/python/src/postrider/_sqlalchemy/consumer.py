@@ -15,7 +15,7 @@ if TYPE_CHECKING:  # It needs greenlet, which a synchronous service may lack.
 class Consumer(InThreads[Engine | sessionmaker[Any] | scoped_session[Any]]):
     """Applies the events of some topics in background threads, for the length of a `with` block.
 
-    A partition's records are applied one at a time. While one waits for a retry, the other keys go on.
+    A key's records are applied one at a time. While one waits for a retry, the other keys go on.
 
     Args:
         engine: An engine, or your sessionmaker if the handlers need its class and hooks. A scoped session, such as
