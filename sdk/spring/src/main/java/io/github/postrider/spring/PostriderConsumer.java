@@ -146,6 +146,8 @@ public final class PostriderConsumer implements SmartLifecycle {
         int concurrency = Objects.requireNonNullElseGet(settings.options().concurrency(),
                 () -> listenerProperty("concurrency", Integer.class, 1));
         Assert.state(concurrency > 0, "spring.kafka.listener.concurrency must be at least 1");
+        Assert.state(settings.options().partitionConcurrency() <= concurrency, () -> settings.prefix()
+                + "partition-concurrency is above the group's concurrency of " + concurrency + "; raise that too");
         List<Outbox> outboxes = context.getBeanProvider(Outbox.class).stream().toList();
         var inbox = new Inbox(settings, dataSource, TransactionManagers.of(dataSource, context), handlers,
                 database -> outboxes.forEach(outbox -> outbox.describe(dataSource, database)));

@@ -319,7 +319,7 @@ class BatchTest {
             action.accept(event.id());
         };
         var options = new GroupOptions(Set.of("events"), false, Set.of("Ignored"), OnFailure.DEAD_LETTER,
-                Duration.ofMinutes(1), Duration.ofMinutes(1), false, null, null, 100, null, null);
+                Duration.ofMinutes(1), Duration.ofMinutes(1), false, null, null, 1, 100, null, null);
         var settings = new GroupSettings("", "group", options, new InboxSchema(null));
         DataSource dataSource = service.bean(DataSource.class);
         Handlers handlers = service.bean(Groups.class).topLevel();

@@ -166,7 +166,7 @@ class HandlerTransactionTest {
     static Outcome apply(Service service, String id, String type, String payload) {
         Handlers handlers = service.bean(Groups.class).topLevel();
         var options = new GroupOptions(Set.of("events"), false, Set.of(), OnFailure.DEAD_LETTER,
-                Duration.ZERO, Duration.ZERO, false, null, null, 1, null, null);
+                Duration.ZERO, Duration.ZERO, false, null, null, 1, 1, null, null);
         var settings = new GroupSettings("", "group", options, handlers.settings.schema());
         DataSource dataSource = service.bean(DataSource.class);
         var manager = TransactionManagers.of(dataSource, service.context());

@@ -40,7 +40,7 @@ class ReferenceTest {
         var expected = new TreeMap<String, String>();
         parameters(PostriderProperties.class).keySet().forEach(name -> expected.put(name, ""));
         var top = new GroupOptions(Set.of("t"), true, Set.of("*"), OnFailure.SKIP, Duration.ZERO, Duration.ZERO, true,
-                Start.LATEST, 2, 2, "keys.json", true);
+                Start.LATEST, 2, 2, 2, "keys.json", true);
         GroupOptions defaults = new Binder().bindOrCreate("none", GroupOptions.class);
         GroupOptions further = defaults.inheriting(top, name -> false);
         parameters(GroupOptions.class).forEach((name, parameter) -> {

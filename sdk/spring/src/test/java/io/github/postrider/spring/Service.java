@@ -112,7 +112,7 @@ public record Service(ConfigurableApplicationContext context, Scratch database) 
 
     public static GroupSettings properties(String group, OnFailure onFailure) {
         var options = new GroupOptions(Set.of("events"), false, Set.of(), onFailure,
-                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null, null, 1, null, null);
+                Duration.ofMinutes(15), Duration.ofMinutes(15), false, null, null, 1, 1, null, null);
         return new GroupSettings("postrider.", group, options, new InboxSchema(null));
     }
 

@@ -20,8 +20,8 @@ import java.util.function.LongSupplier;
 import org.apache.kafka.common.TopicPartition;
 
 /**
- * The fetched records, between the thread that polls Kafka and the workers that run handlers. Each partition has at
- * most one record or batch at work, and a wait for a retry holds no worker.
+ * The fetched records, between the thread that polls Kafka and the workers that run handlers. Each key has at most one
+ * record at work, and by default so has each partition. A wait for a retry holds no worker.
  */
 public final class Backlog {
     private static final long LONGEST_REST = Duration.ofSeconds(30).toNanos();
@@ -35,12 +35,10 @@ public final class Backlog {
     /** The bytes of the records that nothing has looked at yet, and of all that are unfinished. */
     public record Sizes(long fresh, long unfinished) {}
 
-    private record Running(Partition partition, long began) {}
-
     // A partition moves to the end when it has had its turn, and is removed when it is empty.
     private final Map<TopicPartition, Partition> partitions = new LinkedHashMap<>();
     // These include partitions that have been revoked.
-    private final Map<TopicPartition, Running> running = new HashMap<>();
+    private final Map<TopicPartition, Partition> running = new HashMap<>();
     // So many events would have fitted the time of a batch in each partition's last step.
     private final Map<TopicPartition, Long> paces = new HashMap<>();
     // The dead-letter writer waits apart from the workers, so that the events that succeed do not wake it.
@@ -64,7 +62,8 @@ public final class Backlog {
 
     public synchronized void add(List<Delivery> deliveries) {
         for (Delivery delivery : deliveries) {
-            partitions.computeIfAbsent(delivery.partition, place -> new Partition(policy.holds)).add(delivery, now());
+            partitions.computeIfAbsent(delivery.partition, place -> new Partition(policy.holds, policy.keysAtOnce))
+                    .add(delivery, now());
         }
         notifyAll();
     }
@@ -86,11 +85,11 @@ public final class Backlog {
         for (var entry : partitions.entrySet()) {
             Partition partition = entry.getValue();
             // After a rebalance, an attempt from the partition's previous assignment may still be running.
-            Delivery next = running.containsKey(entry.getKey()) ? null
+            Delivery next = running.getOrDefault(entry.getKey(), partition) != partition ? null
                     : partition.next(delivery -> isReady(delivery, partition, now), now >= retriesTurnAt);
             if (next != null) {
                 partitions.put(next.partition, partitions.remove(next.partition));
-                running.put(next.partition, new Running(partition, now));
+                running.put(next.partition, partition);
                 partition.begin(next, now);
                 next.attempts += next.step == Step.ATTEMPT ? 1 : 0;
                 return next;
@@ -112,14 +111,14 @@ public final class Backlog {
     /** Returns a record that has begun, with those that may share its transaction. Several need endBatch. */
     public synchronized List<Delivery> extend(Delivery first, int limit) {
         long size = Math.min(limit, paces.getOrDefault(first.partition, 1L));
-        List<Delivery> batch = running.get(first.partition).partition().extend(first, (int) size);
+        List<Delivery> batch = first.owner.extend(first, (int) size);
         first.attempts -= batch.size() > 1 ? 1 : 0;
         return batch;
     }
 
     /** Names the event of a batch whose handler runs next. If the batch fails, it will not be in another. */
     public synchronized void reach(Delivery delivery) {
-        running.get(delivery.partition).partition().running = delivery;
+        delivery.owner.running.put(delivery, delivery.owner.running.remove(atWork(delivery.owner)));
         delivery.began = now();
         delivery.alone = true;
     }
@@ -128,7 +127,8 @@ public final class Backlog {
     public synchronized void endBatch(List<Delivery> batch, int finished) {
         TopicPartition place = batch.get(0).partition;
         long begun = batch.stream().filter(delivery -> delivery.alone).count();
-        Partition partition = release(place, finished < 0 ? begun : finished).partition();
+        Partition partition = batch.get(0).owner;
+        release(atWork(partition), finished < 0 ? begun : finished);
         if (finished < 0 && begun == 0) { // No handler can be at fault.
             batch.forEach(delivery -> delivery.alone = true);
         }
@@ -140,22 +140,31 @@ public final class Backlog {
         notifyAll();
     }
 
-    private Running release(TopicPartition place, long events) {
-        Running attempt = running.remove(place);
-        attempt.partition().running = null;
-        paces.put(place, events * BATCH_TIME / Math.max(now() - attempt.began(), 1));
-        return attempt;
+    /** A partition with a batch has only one. */
+    private static Delivery atWork(Partition partition) {
+        return partition.running.keySet().iterator().next();
+    }
+
+    /** Returns how long the step has taken. */
+    private long release(Delivery delivery, long events) {
+        long took = now() - delivery.owner.running.remove(delivery);
+        if (delivery.owner.running.isEmpty()) {
+            running.remove(delivery.partition);
+        }
+        paces.put(delivery.partition, events * BATCH_TIME / Math.max(took, 1));
+        return took;
     }
 
     /** Ends a step. Without a failure, the record is finished. */
     public synchronized void end(Delivery delivery, Failure failure) {
         long now = now();
-        Running attempt = release(delivery.partition, 1);
-        Partition partition = attempt.partition();
-        long took = now - attempt.began();
+        Partition partition = delivery.owner;
+        long took = release(delivery, 1);
         // Slow retries get at most half of the time, so that they cannot starve the rest.
         if (failure != null && delivery.firstFailure != null && delivery.step == Step.ATTEMPT) {
-            retriesTurnAt = now + Math.min(NEW_EVENTS_SHARE * took / workers, LONGEST_REST);
+            long share = NEW_EVENTS_SHARE * took / workers;
+            long owed = Math.min(Math.max(retriesTurnAt - now, 0) + share, share * policy.keysAtOnce);
+            retriesTurnAt = now + Math.min(owed, LONGEST_REST);
             retriesResumeAt = now + Math.min(took / workers, LONGEST_REST);
         }
         partition.outage = failure != null && failure.kind == Kind.UNREACHABLE ? delivery : null;
@@ -229,7 +238,7 @@ public final class Backlog {
     public synchronized boolean hasWorkBeyond(long bytes) {
         var moving = partitions.values().stream().filter(Partition::isMoving).mapToLong(it -> it.freshBytes)
                 .summaryStatistics();
-        return moving.getCount() >= workers && moving.getSum() > bytes;
+        return moving.getCount() * policy.keysAtOnce >= workers && moving.getSum() > bytes;
     }
 
     /** Describes the partitions that have unfinished records. */
@@ -263,13 +272,14 @@ public final class Backlog {
             stopped = true;
             notifyAll();
         }
-        return running.values().stream().map(attempt -> attempt.partition().running).toList();
+        return running.values().stream().flatMap(partition -> partition.running.keySet().stream()).toList();
     }
 
     /** Returns how long no worker has been free. */
     public synchronized Duration stuckFor() {
-        return running.size() < workers ? Duration.ZERO
-                : Duration.ofNanos(now() - running.values().stream().mapToLong(Running::began).max().orElseThrow());
+        var began = running.values().stream().flatMap(partition -> partition.running.values().stream())
+                .mapToLong(Long::longValue).summaryStatistics();
+        return began.getCount() < workers ? Duration.ZERO : Duration.ofNanos(now() - began.getMax());
     }
 
     /** Reports whether a handler runs, or a dead letter is being written. */

@@ -20,7 +20,7 @@ import java.util.TreeSet;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
 
-/** The unfinished records of one assignment of a partition. They run in order, but step around the keys that wait. */
+/** The unfinished records of one assignment of a partition. They begin in order, but step around keys that wait. */
 public final class Partition {
     public static final int SHOWN_KEYS = 100;
     public static final long REPORT_AFTER = Duration.ofSeconds(10).toNanos();
@@ -54,11 +54,13 @@ public final class Partition {
     long bytes;
     long freshBytes;
     boolean leaving;
-    Delivery running;
+    /** These have the time at which their step began. */
+    final Map<Delivery, Long> running = new LinkedHashMap<>();
     /** Only this record is tried, until it reaches the database. */
     Delivery outage;
 
     private final boolean asOneKey;
+    private final int width;
     private final Deque<Delivery> fresh = new ArrayDeque<>();
     private final Map<Object, Deque<Delivery>> waiting = new LinkedHashMap<>();
     // The first record of each waiting key is in one of these, unless a worker or the dead-letter writer has it.
@@ -69,14 +71,14 @@ public final class Partition {
     private final Set<Delivery> letters = new LinkedHashSet<>();
     private final Set<Delivery> unfinished = new LinkedHashSet<>();
     private long moved;
-    private long began;
     private long added;
     private List<Delivery> shown = List.of();
     private Unlisted unlisted;
     private long countAgainAt;
 
-    Partition(boolean asOneKey) {
+    Partition(boolean asOneKey, int width) {
         this.asOneKey = asOneKey;
+        this.width = width;
     }
 
     void add(Delivery delivery, long now) {
@@ -102,8 +104,11 @@ public final class Partition {
 
     /** Returns a record that can run, or null. A retry comes before a first attempt only if it is its turn. */
     Delivery next(Predicate<Delivery> isReady, boolean retriesTurn) {
+        if (running.size() >= width) {
+            return null;
+        }
         if (outage != null) {
-            return isReady.test(outage) ? outage : null;
+            return !running.containsKey(outage) && isReady.test(outage) ? outage : null;
         }
         while (!fresh.isEmpty() && waiting.containsKey(key(fresh.getFirst()))) {
             waiting.get(key(fresh.getFirst())).add(takeFresh());
@@ -156,8 +161,10 @@ public final class Partition {
         }
         queueOf(delivery).remove(delivery);
         delivery.unpack();
-        running = delivery;
-        began = now;
+        running.put(delivery, now);
+        if (width > 1) { // A running key counts as waiting, so its later records queue behind this one.
+            hold(delivery);
+        }
         if (delivery.began == null) {
             delivery.began = now;
         }
@@ -235,13 +242,11 @@ public final class Partition {
                 behind.put(head, queue.size() - 1);
             }
         }
-        if (running != null) {
-            behind.putIfAbsent(running, 0);
-        }
+        running.keySet().forEach(delivery -> behind.putIfAbsent(delivery, 0));
         var blockers = new ArrayList<Blocker>();
         behind.forEach((head, count) -> {
             if (head.began != null) {
-                long runningFor = head == running ? now - began : 0;
+                long runningFor = now - running.getOrDefault(head, now);
                 blockers.add(new Blocker(head, now - head.began, runningFor, head.retryAt - now, count));
             }
         });
@@ -258,7 +263,7 @@ public final class Partition {
         for (Deque<Delivery> queue : waiting.values()) {
             Delivery head = queue.getFirst();
             long waited = head.began == null ? 0 : now - head.began;
-            if (kinds.add(head.waitsFor) || shown.size() < SHOWN_KEYS || head == running) {
+            if (kinds.add(head.waitsFor) || shown.size() < SHOWN_KEYS || running.containsKey(head)) {
                 shown.add(head);
                 continue;
             }

@@ -19,6 +19,8 @@ public final class Policy {
     private static final Duration LONGEST_DELAY = Duration.ofDays(36_500);
 
     final boolean holds;
+    /** So many keys of a partition may be at work. */
+    final int keysAtOnce;
     private final GroupSettings properties;
     private final LongSupplier nanoTime;
     // The time counts once for each type, or its events could keep the memory for waiting keys full.
@@ -28,6 +30,7 @@ public final class Policy {
         this.properties = properties;
         this.nanoTime = nanoTime;
         holds = properties.options().onFailure() == OnFailure.HOLD;
+        keysAtOnce = properties.options().partitionConcurrency();
         unknownSince = new ConcurrentLruCache<>(1000, type -> nanoTime.getAsLong());
     }
 

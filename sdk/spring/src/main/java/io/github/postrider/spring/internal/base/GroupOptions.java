@@ -21,7 +21,8 @@ import org.springframework.boot.convert.DurationUnit;
  * @param unknownTypeFor how long a type without a handler waits for a deploy, once for each type and process
  * @param continueOnLoss whether to keep no positions in the database, and go on when Kafka has deleted unread records
  * @param start where the group begins in a topic that it has never read. The default is earliest.
- * @param concurrency how many partitions are handled at once. The default is spring.kafka.listener.concurrency, or 1.
+ * @param concurrency how many handlers run at once. The default is spring.kafka.listener.concurrency, or 1.
+ * @param partitionConcurrency how many of those may be for one partition, each with another key
  * @param batch how many events of a partition may share a transaction. If one fails, the handlers before it run again.
  * @param keyFile the relay's protect.encryption_key_file, with which encrypted fields are decrypted
  * @param payloadColumns whether members beside a value's "payload" are the relay's record.value.fields
@@ -37,6 +38,7 @@ public record GroupOptions(
         boolean continueOnLoss,
         Start start,
         Integer concurrency,
+        @DefaultValue("1") Integer partitionConcurrency,
         @DefaultValue("1") Integer batch,
         String keyFile,
         Boolean payloadColumns) {
@@ -49,7 +51,8 @@ public record GroupOptions(
         Function<String, GroupOptions> from = name -> isSet.test(name) ? this : top;
         return new GroupOptions(topics, from.apply("create-topics").createTopics, ignoredTypes, onFailure,
                 from.apply("retry-for").retryFor, from.apply("unknown-type-for").unknownTypeFor, continueOnLoss, start,
-                from.apply("concurrency").concurrency, from.apply("batch").batch, from.apply("key-file").keyFile,
+                from.apply("concurrency").concurrency, from.apply("partition-concurrency").partitionConcurrency,
+                from.apply("batch").batch, from.apply("key-file").keyFile,
                 from.apply("payload-columns").payloadColumns);
     }
 }

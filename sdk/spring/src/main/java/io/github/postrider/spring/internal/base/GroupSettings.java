@@ -26,6 +26,11 @@ public record GroupSettings(String prefix, String group, GroupOptions options, I
                 prefix + "concurrency must be at least 1");
         Assert.isTrue(options.batch() > 0 && options.batch() <= MAX_BATCH,
                 prefix + "batch must be from 1 to " + MAX_BATCH);
+        Assert.isTrue(options.partitionConcurrency() > 0, prefix + "partition-concurrency must be at least 1");
+        Assert.isTrue(options.partitionConcurrency() == 1 || options.batch() == 1,
+                "a batch runs its events one at a time; set " + prefix + "partition-concurrency or batch to 1");
+        Assert.isTrue(options.partitionConcurrency() == 1 || options.onFailure() != GroupOptions.OnFailure.HOLD,
+                "on-failure=hold keeps the order of a whole partition; set " + prefix + "partition-concurrency to 1");
     }
 
     public boolean isTopLevel() {
