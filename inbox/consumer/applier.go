@@ -54,10 +54,13 @@ func newApplier(o *Options) *applier {
 
 func (a *applier) Acquire(stop <-chan struct{}) (release func()) { return a.pool.Acquire(stop) }
 
-// Admit keeps copies out of batches, and delays those of a retry topic.
+// Admit keeps copies out of batches, unless they are a backfill's, and delays those of a retry topic.
 func (a *applier) Admit(it *backlog.Delivery) {
 	if a.isOwnTopic(it.Record.Topic) {
-		it.Solo, it.Origin = true, originOf(it.Record)
+		it.Solo, it.Origin = !isBackfilled(it.Record), originOf(it.Record)
+		if !it.Solo {
+			it.State = &tries{fetched: time.Now()}
+		}
 	}
 	if stage := a.retryStage(it.Record.Topic); stage >= 0 {
 		// The record's timestamp may be from a clock that is ahead, so the wait is never longer than the delay.
@@ -83,7 +86,7 @@ func (a *applier) Apply(runs []kafka.Run) {
 		for _, it := range r.Deliveries {
 			d := a.read(r.From, it)
 			d.doubts = r.Doubts
-			if several && (d.invalid != nil || a.mayBeParked(d) && !free[d.parkedKey()]) {
+			if several && (d.invalid != nil || a.isForeign(d) || a.mayBeParked(d) && !free[d.parkedKey()]) {
 				it.Solo = true
 				break
 			}

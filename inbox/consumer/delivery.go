@@ -52,6 +52,7 @@ type tries struct {
 	tried        int // All of its failed tries in this topic.
 	rollbacks    int // The batches that have failed with it.
 	firstFailure time.Time
+	fetched      time.Time     // Only a backfilled record has this. Another member may have parked its key until then.
 	firstDelay   time.Time     // When its handler first returned RetryAfter.
 	loggedDelay  time.Duration // The length of that wait at the last warning.
 	followUntil  time.Time     // Until then it stays in its retry topic while its key is parked.

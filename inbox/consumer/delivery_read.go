@@ -51,6 +51,9 @@ func (o *Options) read(from *kafka.Partition, it *backlog.Delivery) *delivery {
 		Topic: e.Topic, Partition: e.Partition, Offset: e.Offset, Time: r.Timestamp,
 		Key: e.Key, Value: e.Payload, Headers: e.Headers,
 	}
+	if d.backfilled { // It has not failed, so it has no row unless a lookup finds one.
+		d.wasParked, d.record.Time = false, d.originTime
+	}
 	e.ID, d.invalid = o.ID.ID(d.record)
 	d.invalid = cmp.Or(undecodable, d.invalid)
 	if d.discard && d.id != "" { // A discard has no payload, where the id may have been.
@@ -118,6 +121,10 @@ func (d *delivery) readCopyHeader(e *Event, h kgo.RecordHeader) bool {
 func describesCopy(header string) bool {
 	return strings.HasPrefix(header, deadPrefix) || strings.HasPrefix(header, copytopic.OriginPrefix) ||
 		header == replaytime.Header || header == copytopic.HeaderBackfill
+}
+
+func isBackfilled(r *kgo.Record) bool {
+	return slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == copytopic.HeaderBackfill })
 }
 
 // follows reports whether a record was copied only because an earlier event of its key was parked.

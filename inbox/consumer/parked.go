@@ -36,7 +36,7 @@ func (t *attempt) checkParking(ctx context.Context, d *delivery) (parked bool, e
 		reason = classify(ClassBehind, errAwaitsOriginal)
 	case err == nil && behind:
 		reason = classify(ClassBehind, errors.New("an earlier event of its key is parked"))
-	case err == nil && d.wasParked && !t.member.IsSource(d.event.Topic) && !t.isOwnTopic(d.event.Topic):
+	case err == nil && t.isForeign(d):
 		reason = Permanent(fmt.Errorf("the event is from topic %q, which this member of the group does not read; "+
 			"replay it while only members that read that topic are running, and give consumers with different topics different groups", d.event.Topic))
 	case parked:
@@ -55,6 +55,11 @@ func (t *attempt) checkParking(ctx context.Context, d *delivery) (parked bool, e
 		}
 	}
 	return false, reason
+}
+
+// isForeign reports whether a copy is of a topic that this member does not read.
+func (a *applier) isForeign(d *delivery) bool {
+	return (d.wasParked || d.backfilled) && !a.member.IsSource(d.event.Topic) && !a.isOwnTopic(d.event.Topic)
 }
 
 // dateCopy sets the time that is compared with the inbox's horizon. A copy's own timestamp would make an event whose inbox

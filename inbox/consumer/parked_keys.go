@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/backlog"
@@ -38,13 +39,17 @@ func (a *applier) loadParked(ctx context.Context, topic string) error {
 	return a.parkedIn(topic).Load(func() ([]string, error) { return a.parkedKeys(ctx, topic) })
 }
 
-// freeKeys makes one lookup for a batch's keys in each topic that has too many parked ones to remember, and returns those
-// that have no row. If that fails, each event looks for itself.
+// freeKeys makes one lookup for a batch's keys in each topic that has too many parked ones to remember, or for those of a backfill,
+// and returns the keys that have no row. If that fails, each event looks for itself.
 func (a *applier) freeKeys(runs []kafka.Run) (free map[[2]string]bool) {
 	asked := map[string][]string{}
 	for _, r := range runs {
-		if topic := r.From.At.Topic; a.parkedIn(topic).Overflows() {
-			asked[topic] = append(asked[topic], inbox.KeyText(r.Deliveries[0].Record.Key))
+		for _, it := range r.Deliveries {
+			if topic := r.From.At.Topic; it.Origin != nil && !a.holds() {
+				asked[*it.Origin] = append(asked[*it.Origin], inbox.KeyText(it.Record.Key))
+			} else if it == r.Deliveries[0] && a.parkedIn(topic).Overflows() {
+				asked[topic] = append(asked[topic], inbox.KeyText(it.Record.Key))
+			}
 		}
 	}
 	if len(asked) == 0 {
@@ -53,7 +58,7 @@ func (a *applier) freeKeys(runs []kafka.Run) (free map[[2]string]bool) {
 	free = map[[2]string]bool{}
 	a.noticeOutage(runs[0].From.Ctx, a.pool.Run(runs[0].From.Ctx, nil, func(ctx context.Context, _ *txn.Tx) error {
 		for topic, keys := range asked {
-			if err := a.refreshParked(ctx, topic); err != nil { // Only that ends the overflow.
+			if err := a.refreshParked(ctx, topic, time.Time{}); err != nil { // Only that ends the overflow.
 				return err
 			}
 			parked, err := a.parked.Among(ctx, topic, keys)
@@ -69,6 +74,6 @@ func (a *applier) freeKeys(runs []kafka.Run) (free map[[2]string]bool) {
 	return free
 }
 
-func (a *applier) refreshParked(ctx context.Context, topic string) error {
-	return a.parkedIn(topic).Refresh(func() ([]string, error) { return a.parkedKeys(ctx, topic) })
+func (a *applier) refreshParked(ctx context.Context, topic string, since time.Time) error {
+	return a.parkedIn(topic).Refresh(since, func() ([]string, error) { return a.parkedKeys(ctx, topic) })
 }

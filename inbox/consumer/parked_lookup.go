@@ -10,21 +10,22 @@ import (
 	"github.com/postrider/postrider/internal/position"
 )
 
-// mayBeParked is always true for a copy, because its key was parked by the owner of another partition.
+// mayBeParked is always true for a failed event's copy, because its key was parked by the owner of another partition.
 func (a *applier) mayBeParked(d *delivery) bool {
-	return !a.holds() && (d.wasParked || a.parkedIn(d.event.Topic).MayHave(inbox.KeyText(d.event.Key)))
+	return !a.holds() && (d.wasParked || a.parkedIn(d.event.Topic).MayHave(inbox.KeyText(d.event.Key), d.fetched))
 }
 
 // lookUpParked reports whether an original record is parked itself, or else whether the event is behind a parked one.
 func (a *applier) lookUpParked(ctx context.Context, d *delivery) (parked, behind bool, err error) {
 	if !a.holds() && !d.wasParked {
-		if err := a.refreshParked(ctx, d.event.Topic); err != nil {
+		if err := a.refreshParked(ctx, d.event.Topic, d.fetched); err != nil {
 			return false, false, err
 		}
 	}
 	if !a.mayBeParked(d) {
 		return false, false, nil
 	}
+	d.wasParked = d.wasParked || d.backfilled
 	err = a.pool.WithOwn(ctx, func(db *txn.Own) (err error) {
 		d.hasRow, err = a.parked.Has(ctx, db, d.id)
 		if parked = d.hasRow && !d.wasParked && a.remembers(d); err != nil || parked {

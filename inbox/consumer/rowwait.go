@@ -21,7 +21,7 @@ import (
 // mayBeHeld reports whether an earlier owner of the partition, or an earlier attempt, can have the row of one of the events.
 func (b batch) mayBeHeld() bool {
 	return slices.ContainsFunc(b, func(d *delivery) bool {
-		return d.wasParked || d.tried > 0 || d.rollbacks > 0 || d.from.Inherited(d.event.Offset)
+		return d.wasParked || d.tried > 0 || d.rollbacks > 0 || d.from.Inherited(d.queued.Record.Offset)
 	})
 }
 

@@ -34,12 +34,12 @@ func (p *ParkedKeys) Add(key string) {
 	p.keys[key] = time.Now()
 }
 
-// MayHave reports whether the key must be looked up in the table of parked events.
-func (p *ParkedKeys) MayHave(key string) bool {
+// MayHave reports whether the key must be looked up in the table of parked events. Loads from before since do not count.
+func (p *ParkedKeys) MayHave(key string, since time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, found := p.keys[key]
-	return found || p.all || p.stale()
+	return found || p.all || p.stale(since)
 }
 
 // Overflows reports whether there are too many keys to remember, so that MayHave is true for all.
@@ -49,8 +49,8 @@ func (p *ParkedKeys) Overflows() bool {
 	return p.all
 }
 
-func (p *ParkedKeys) stale() bool {
-	return time.Since(p.loaded) > ParkedKeysLast || !p.loaded.After(p.expired)
+func (p *ParkedKeys) stale(since time.Time) bool {
+	return time.Since(p.loaded) > ParkedKeysLast || !p.loaded.After(p.expired) || p.loaded.Before(since)
 }
 
 // Expire makes every key count as possibly parked until the next load.
@@ -61,9 +61,9 @@ func (p *ParkedKeys) Expire() {
 }
 
 // Refresh calls Load if the keys are stale and no load is under way.
-func (p *ParkedKeys) Refresh(read func() ([]string, error)) error {
+func (p *ParkedKeys) Refresh(since time.Time, read func() ([]string, error)) error {
 	p.mu.Lock()
-	due := p.stale() && p.loading == 0
+	due := p.stale(since) && p.loading == 0
 	if p.mu.Unlock(); !due {
 		return nil
 	}

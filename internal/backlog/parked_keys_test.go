@@ -18,10 +18,10 @@ func TestParkedKeys_AreBounded(t *testing.T) {
 		keys = append(keys, strconv.Itoa(n))
 	}
 	p := &ParkedKeys{}
-	if _ = p.Load(reading(keys[1:]...)); !p.MayHave("1") || p.MayHave("another") {
+	if _ = p.Load(reading(keys[1:]...)); !p.MayHave("1", time.Time{}) || p.MayHave("another", time.Time{}) {
 		t.Error("the keys are not known")
 	}
-	if _ = p.Load(reading(keys...)); len(p.keys) > 0 || !p.MayHave("0") || !p.MayHave("another") {
+	if _ = p.Load(reading(keys...)); len(p.keys) > 0 || !p.MayHave("0", time.Time{}) || !p.MayHave("another", time.Time{}) {
 		t.Errorf("%d keys are kept", len(p.keys))
 	}
 }
@@ -29,19 +29,19 @@ func TestParkedKeys_AreBounded(t *testing.T) {
 func TestParkedKeys_AreReloadedWhenStaleAndKeepWhatWasAddedMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &ParkedKeys{}
-		_ = p.Refresh(reading("freed"))
+		_ = p.Refresh(time.Time{}, reading("freed"))
 		time.Sleep(ParkedKeysLast)
-		if _ = p.Refresh(reading("moved")); p.MayHave("moved") {
+		if _ = p.Refresh(time.Time{}, reading("moved")); p.MayHave("moved", time.Time{}) {
 			t.Error("fresh keys were reloaded")
 		}
-		if time.Sleep(time.Millisecond); !p.MayHave("any") {
+		if time.Sleep(time.Millisecond); !p.MayHave("any", time.Time{}) {
 			t.Error("stale keys were trusted")
 		}
-		_ = p.Refresh(func() ([]string, error) {
+		_ = p.Refresh(time.Time{}, func() ([]string, error) {
 			p.Add("added")
 			return []string{"moved"}, nil
 		})
-		if !p.MayHave("added") || !p.MayHave("moved") || p.MayHave("freed") || p.MayHave("any") {
+		if !p.MayHave("added", time.Time{}) || !p.MayHave("moved", time.Time{}) || p.MayHave("freed", time.Time{}) || p.MayHave("any", time.Time{}) {
 			t.Errorf("got %v", p.keys)
 		}
 	})

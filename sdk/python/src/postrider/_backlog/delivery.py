@@ -88,6 +88,7 @@ class Delivery:
     type: str = field(init=False)
     size: int = field(init=False)
     is_replay: bool = field(init=False)
+    is_repair: bool = field(init=False)  # It is a replay, but no backfill's stand-in for a record that Kafka deleted.
     is_discard: bool = field(init=False)
     is_release: bool = field(init=False)
     origin_topic: str = field(init=False)
@@ -102,6 +103,7 @@ class Delivery:
             self._headers[name] = value = value or b""
             self.size += _HEADER_BYTES + len(name) + len(value)
         self.is_replay = self.topic == f"{self.group}.replay"
+        self.is_repair = self.is_replay and "postrider_replay_backfill" not in self.headers
         self.is_discard = self.is_replay and "postrider_replay_discard" in self.headers
         self.is_release = self.is_discard and "postrider_replay_release" in self.headers
         self.origin_topic, self.origin_partition, self.origin_offset = self.topic, self.partition, self.offset
@@ -151,14 +153,9 @@ class Delivery:
         return bool(self.kind) and self.step is Step.ATTEMPT
 
     @property
-    def is_backfilled(self) -> bool:
-        """Reports whether it stands in for a record that Kafka has deleted."""
-        return self.is_replay and "postrider_replay_backfill" in self.headers
-
-    @property
     def can_share(self) -> bool:
         """Reports whether it may be part of a batch."""
-        return not (self.is_alone or self.is_replay or self.kind)
+        return not (self.is_alone or self.is_repair or self.kind)
 
     @property
     def has_producers_id(self) -> bool:

@@ -42,6 +42,7 @@ class Attempt:
         self._inbox, self._connection, self._record, self._before_commit = inbox, connection, record, before_commit
         self._block: ExitStack | None = None  # It holds the attempt's own transaction, and is None in a savepoint.
         self._has_committed = False
+        self._unparks = record.is_repair
 
     def run(self, unidentified: RejectedError | None, *, ignored: bool) -> str:
         inbox, connection, record = self._inbox, self._connection, self._record
@@ -54,6 +55,7 @@ class Attempt:
                 is_parked, is_behind = inbox.look_up_after_original(connection, record)
             if is_parked and not record.is_replay:  # Only its replay may apply it.
                 return "skipping parked"
+            self._unparks |= is_parked
             if record.is_release:
                 with independent_of_event():
                     inbox.parked.release(connection, record)
@@ -123,11 +125,11 @@ class Attempt:
         inbox, connection, record = self._inbox, self._connection, self._record
         connection.require_transaction()
         contested = record.is_contested and inbox.applied[record.topic, record.partition] < _CONTESTED_EVENTS
-        contested = contested or record.is_replay or record.attempts > 1
+        contested = contested or self._unparks or record.attempts > 1
         claim = self._claim = Claim(connection, inbox.table, [record], contested=contested)
         if claim.server:
             inbox.connections.admit(record, claim.server)
-        if record.is_replay:  # Before the inbox row, this could wait for another member without a limit.
+        if self._unparks:  # Before the inbox row, this could wait for another member without a limit.
             inbox.parked.unpark(connection, record)
         return claim.is_new
 

@@ -73,7 +73,7 @@ class Inbox:
         """Makes one attempt, and returns what became of the record, for the log."""
         unidentified = self.identify(record)
         ignored = not record.is_discard and self.handlers._ignores(record.type)
-        if ignored and not record.is_replay:
+        if ignored and not record.is_repair:
             return IGNORED
         with self.connections.connect_for(record) as connection:
             return Attempt(self, connection, record, before_commit).run(unidentified, ignored=ignored)

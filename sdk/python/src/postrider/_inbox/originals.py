@@ -35,7 +35,7 @@ class Originals:
         self._wanted: set[Place] = set()
 
     def may_hold(self, record: Delivery, *, is_parked: bool) -> bool:
-        if not record.is_replay or is_parked or record.is_discard or record.is_backfilled or not record.key:
+        if not record.is_repair or is_parked or record.is_discard or not record.key:
             return False
         return record.origin_topic in self._topics and "postrider_origin_skipped" not in record.headers
 

@@ -69,7 +69,7 @@ class ParkedTable:
 
         It has a transaction of its own, because on MySQL its reads would start the handler's snapshot.
         """
-        if not record.is_replay and not self.may_have(connection, record):
+        if not record.is_repair and not self.may_have(connection, record):
             return False, False
         row = self._row(record)
         with on_primary(connection):
@@ -156,17 +156,21 @@ class ParkedTable:
     def may_have(self, connection: Connection, record: Delivery) -> bool:
         if self._on_failure == "hold":
             return False
-        keys = self._keys(connection, record.topic)
+        keys = self._keys(connection, record.origin_topic, record.fetched_at)
         with self._lock:
             if not keys.loaded and not keys.added:
                 return False
             return len(keys.loaded) > MAX_KEYS or (key := record.key_text) in keys.loaded or key in keys.added
 
     def among(self, connection: Connection, records: Sequence[Delivery]) -> set[Delivery]:
-        """Returns those of a batch that may have a row, or follow one. It takes at most one lookup."""
-        if not records or self._on_failure == "hold":
-            return set()
-        if len(self._keys(connection, records[0].topic).loaded) <= MAX_KEYS:
+        """Returns those of a batch that may have a row, or follow one. It takes at most one lookup for a topic."""
+        topics = {record.origin_topic for record in records if self._on_failure != "hold"}
+        parts = ([record for record in records if record.origin_topic == topic] for topic in topics)
+        return {record for part in parts for record in self._among(connection, part)}
+
+    def _among(self, connection: Connection, records: Sequence[Delivery]) -> set[Delivery]:
+        topic = records[0].origin_topic
+        if len(self._keys(connection, topic, records[-1].fetched_at).loaded) <= MAX_KEYS:
             return {record for record in records if self.may_have(connection, record)}
         names = {record: record.key_text or record.parked_id for record in records}
         listed, row = numbered("{}", list(set(names.values())))
@@ -175,14 +179,15 @@ class ParkedTable:
             f"UNION SELECT event_id FROM inbox_parked WHERE consumer_group = :group AND event_id IN ({listed})"
         )
         with on_primary(connection):
-            rows = run_on_driver(connection, query, row | {"group": self._group, "topic": records[0].topic}).rows
+            rows = run_on_driver(connection, query, row | {"group": self._group, "topic": topic}).rows
         found = {as_text(name) for (name,) in rows}
         return {record for record, name in names.items() if name in found}
 
-    def _keys(self, connection: Connection, topic: str) -> _Keys:
+    def _keys(self, connection: Connection, topic: str, since: float = -math.inf) -> _Keys:
+        """Another member may have parked a backfilled record's key, so the keys must be newer than its fetch."""
         with self._lock:
             keys, began = self._topics.get(topic) or self._topics.setdefault(topic, _Keys()), time.monotonic()
-        if began - keys.loaded_at <= RELOAD_AFTER:
+        if began - keys.loaded_at <= RELOAD_AFTER and keys.loaded_at >= since:
             return keys
         row = {"group": self._group, "topic": topic}
         with on_primary(connection):

@@ -44,6 +44,10 @@ public final class Delivery {
     public volatile ConsumerRecord<byte[], byte[]> record;
     public final TopicPartition partition;
     public final boolean replayed;
+    /** Whether it is a replay, but no backfill's stand-in for a record that Kafka has deleted. */
+    public final boolean repair;
+    /** Only a replay has this System.nanoTime. */
+    public final Long fetchedAt;
     public final String originTopic;
     /** It is null for a replay. */
     public final AssignmentState assignment;
@@ -105,6 +109,8 @@ public final class Delivery {
         this.assignment = assignment;
         partition = new TopicPartition(record.topic(), record.partition());
         replayed = record.topic().equals(replayTopic);
+        repair = replayed && !hasHeader("postrider_replay_backfill");
+        fetchedAt = replayed ? System.nanoTime() : null;
         originTopic = Objects.requireNonNullElse(earlier("postrider_dead_topic"), record.topic());
         String named = header("event_id", "id", "ce_id");
         String known = earlier("postrider_dead_event_id");
@@ -195,12 +201,7 @@ public final class Delivery {
     }
 
     boolean canShare() {
-        return !alone && !replayed && firstFailure == null;
-    }
-
-    /** Whether it stands in for a record that Kafka has deleted. */
-    public boolean isBackfilled() {
-        return replayed && hasHeader("postrider_replay_backfill");
+        return !alone && !repair && firstFailure == null;
     }
 
     public boolean isDiscard() {

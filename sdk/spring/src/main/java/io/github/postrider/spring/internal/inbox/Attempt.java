@@ -44,7 +44,7 @@ public record Attempt(Inbox inbox, Delivery delivery) {
 
     /** Runs in a transaction of its own. It throws only a Failure. */
     public Outcome apply() {
-        if (inbox.isIgnored(delivery) && !delivery.replayed) {
+        if (inbox.isIgnored(delivery) && !delivery.repair) {
             return Outcome.IGNORED;
         }
         try {
@@ -188,7 +188,7 @@ public record Attempt(Inbox inbox, Delivery delivery) {
     public Outcome claim(DatabaseTransaction transaction, Standing standing) {
         try {
             Sql sql = inbox.sql(transaction);
-            if (delivery.replayed) {
+            if (delivery.repair || standing.parked()) {
                 sql.briefly(it -> inbox.parked.unpark(it, delivery));
             }
             if (inbox.isIgnored(delivery)) {

@@ -69,7 +69,8 @@ public record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, 
     /** Any event of the last owner's last batch may have killed it, which only single attempts can show. */
     private boolean isUsual(Delivery delivery) {
         return delivery.id != null && handlers.types().contains(delivery.type) && !aloneTypes.contains(delivery.type)
-                && !delivery.isSuspect(properties.options().batch());
+                && !delivery.isSuspect(properties.options().batch())
+                && (!delivery.replayed || properties.options().topics().contains(delivery.originTopic));
     }
 
     private boolean hasSameTimeout(Delivery one, Delivery other) {

@@ -42,9 +42,9 @@ public final class Originals {
 
     /** Whether this is a replay whose key's order depends on its original. */
     public boolean mayWait(Delivery delivery, boolean hasRow) {
-        return delivery.replayed && !hasRow && delivery.keyText() != null && !delivery.isDiscard()
+        return delivery.repair && !hasRow && delivery.keyText() != null && !delivery.isDiscard()
                 && !delivery.hasHeader("postrider_origin_skipped") && !properties.options().continueOnLoss()
-                && !delivery.isBackfilled() && properties.options().topics().contains(delivery.originTopic);
+                && properties.options().topics().contains(delivery.originTopic);
     }
 
     /** An offset beyond the log was in an earlier topic, and no position will ever pass it. */

@@ -91,7 +91,7 @@ public final class ParkedTable {
 
     /** It has a transaction of its own, because on MySQL its reads would start the handler's snapshot. */
     Standing lookUp(Delivery delivery) {
-        if (!delivery.replayed && !mayHave(delivery)) {
+        if (!delivery.repair && !mayHave(delivery)) {
             return Standing.FREE;
         }
         return apart.run(sql -> {
@@ -123,7 +123,7 @@ public final class ParkedTable {
         if (onFailure != OnFailure.DEAD_LETTER) {
             return 0;
         }
-        Keys keys = keys(topic);
+        Keys keys = keys(topic, null);
         synchronized (keys) {
             return keys.loaded.size() - (keys.loaded.contains(null) ? 1 : 0);
         }
@@ -206,7 +206,7 @@ public final class ParkedTable {
         if (onFailure == OnFailure.HOLD) {
             return false;
         }
-        Keys keys = keys(delivery.originTopic);
+        Keys keys = keys(delivery.originTopic, delivery.fetchedAt);
         synchronized (keys) {
             return !(keys.loaded.isEmpty() && keys.added.isEmpty()) && (keys.loaded.size() > MAX_KEYS
                     || keys.loaded.contains(delivery.keyText()) || keys.added.containsKey(delivery.keyText()));
@@ -215,8 +215,14 @@ public final class ParkedTable {
 
     /** Does the same for the events of one partition. With more keys than it remembers, that takes one lookup. */
     Predicate<Delivery> mayHaveAmong(List<Delivery> batch) {
-        String topic = batch.get(0).originTopic;
-        if (!hasTooMany(topic)) {
+        var ofTopics = new HashMap<String, Predicate<Delivery>>();
+        batch.stream().collect(Collectors.groupingBy(it -> it.originTopic))
+                .forEach((topic, part) -> ofTopics.put(topic, mayHaveAmong(topic, part)));
+        return delivery -> ofTopics.get(delivery.originTopic).test(delivery);
+    }
+
+    private Predicate<Delivery> mayHaveAmong(String topic, List<Delivery> batch) {
+        if (!hasTooMany(topic, batch.get(batch.size() - 1).fetchedAt)) {
             return this::mayHave;
         }
         var queries = new StringJoiner(" UNION ");
@@ -234,23 +240,25 @@ public final class ParkedTable {
         return delivery -> found.contains(delivery.keyText());
     }
 
-    private boolean hasTooMany(String topic) {
+    private boolean hasTooMany(String topic, Long since) {
         if (onFailure == OnFailure.HOLD) {
             return false;
         }
-        Keys keys = keys(topic);
+        Keys keys = keys(topic, since);
         synchronized (keys) {
             return keys.loaded.size() > MAX_KEYS;
         }
     }
 
-    private Keys keys(String topic) {
+    /** Another member may have parked a backfilled record's key, so the keys must be newer than its fetch. */
+    private Keys keys(String topic, Long since) {
         Keys keys = topics.computeIfAbsent(topic, name -> new Keys());
         long began = System.nanoTime();
         boolean isFirst;
         synchronized (keys) {
             isFirst = keys.loadedAt == null;
-            if (!isFirst && began - keys.loadedAt <= RELOAD_AFTER.toNanos()) {
+            if (!isFirst && began - keys.loadedAt <= RELOAD_AFTER.toNanos()
+                    && (since == null || keys.loadedAt - since >= 0)) {
                 return keys;
             }
         }
