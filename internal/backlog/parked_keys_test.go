@@ -26,6 +26,21 @@ func TestParkedKeys_AreBounded(t *testing.T) {
 	}
 }
 
+func TestParkedKeys_MustBeNewerThanABackfilledRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &ParkedKeys{}
+		_ = p.Load(reading())
+		time.Sleep(time.Millisecond)
+		fetched := time.Now()
+		if !p.MayHave("any", fetched) || p.MayHave("any", time.Time{}) {
+			t.Error("an earlier load must count only for other records")
+		}
+		if _ = p.Refresh(fetched, reading("parked")); !p.MayHave("parked", fetched) || p.MayHave("any", fetched) {
+			t.Errorf("got %v", p.keys)
+		}
+	})
+}
+
 func TestParkedKeys_AreReloadedWhenStaleAndKeepWhatWasAddedMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &ParkedKeys{}

@@ -21,9 +21,11 @@ from postrider._kafka.reports import metadata, waits
 class World:
     """An event's key is its id without the last character."""
 
-    def __init__(self, workers=2, on_failure="dead-letter", retry_for=900):
+    def __init__(self, workers=2, on_failure="dead-letter", retry_for=900, keys_at_once=1):
         self.now, self.queue, self.offsets = 0.0, [], {}
-        self.backlog = Backlog(Policy(on_failure, retry_for, 900), workers, self.queue.append, lambda: self.now)
+        self.backlog = Backlog(
+            Policy(on_failure, retry_for, 900, keys_at_once), workers, self.queue.append, lambda: self.now
+        )
 
     def add(self, partition, *ids, kind="Noted"):
         for event_id in ids:

@@ -74,7 +74,9 @@ func springShop(kind string) func(testing.TB) string {
 	return built(kind+"/shop/target/shop.jar", "command -v mvn && command -v javac", "sh testdata/spring/build.sh "+kind)
 }
 
-var springJars = map[string]func(testing.TB) string{"spring": springShop("boot4"), "spring3": springShop("boot3")}
+var springJars = map[string]func(testing.TB) string{
+	"spring": springShop("boot4"), "spring3": springShop("boot3"), "spring-peer": springShop("boot4-peer"),
+}
 
 func isSpring(language string) bool { return springJars[language] != nil }
 

@@ -31,10 +31,15 @@ func newService(w *world, role string, upstream *world, replicas int) *service {
 }
 
 // supervise starts one replica after the other, and waits for it, or the next faults would find no consumer at work.
+// The first has the defaults, and any other runs several keys of a partition at once.
 func (s *service) supervise() {
 	for i, p := range s.replicas {
 		if p == nil || p.Exited() {
-			p = s.launchLine(chainCommand(s.t, s.language), "ORDERS_TOPIC="+s.topic)
+			line := chainCommand(s.t, s.language)
+			if i > 0 {
+				line = s.withKeysAtOnce(line)
+			}
+			p = s.launchLine(line, "ORDERS_TOPIC="+s.topic)
 			s.replicas[i], p.signaled = p, true
 			s.await("a replica to start", func() bool { return p.Exited() || p.serves() })
 		}

@@ -36,6 +36,7 @@ var contract = []struct {
 	{name: "MissingTablesMakeNoDeadLetter", run: missingInbox},
 	{name: "ShutdownCommitsAndLeavesTheGroup", run: shutdown},
 	{name: "HungHandlerStopsOnlyItsPartitionAndNoShutdown", run: hungHandler, short: true, not: []string{"sqlite"}},
+	{name: "HungHandlerStopsOnlyItsKeyWithPartitionConcurrency", run: hungKey, short: true, not: []string{"sqlite"}},
 	{name: "SharesAGroupWithTheLastRelease", run: besideTheLastRelease, short: true},
 	{name: "ResumesTheInboxAndDeadLettersOfEachRelease", run: afterEachRelease, short: true},
 	{name: "CatchesUpFromThePositionsOfEachRelease", run: restoreOfEachRelease, short: true},
@@ -87,6 +88,8 @@ var contract = []struct {
 	{name: "GapStopsUntilItIsAccepted", run: gap, short: true},
 	{name: "NewGroupIsBackfilledUnderLiveTraffic", run: backfillOfANewGroup, short: true},
 	{name: "RestoreBringsBackTheGapAndItsRemedy", run: backfillAcrossARestore},
+	{name: "BackfillSharesBatchesButNotWithAParkedKey", run: backfillInBatches, short: true},
+	{name: "BackfillSeesAKeyThatAnotherMemberHasParked", run: backfillBehindAParkedKey},
 	{name: "BackfillWaitsForAHeldEvent", run: backfillUnderHold},
 	{name: "DroppedGroupIsRebuilt", run: rebuild},
 	{name: "ForgottenEventsRunAgainButNoDiscardOrSkip", run: forgetAndSkip, short: true},
@@ -125,6 +128,15 @@ func TestContract(t *testing.T) {
 
 // Go's batches have suites of their own.
 func TestContract_HoldsWithBatches(t *testing.T) {
+	holdsWith(t, func(w *world) { w.batched = true })
+}
+
+// Go always runs a partition's keys side by side.
+func TestContract_HoldsWithPartitionConcurrency(t *testing.T) {
+	holdsWith(t, func(w *world) { w.sideBySide = true })
+}
+
+func holdsWith(t *testing.T, change func(*world)) {
 	tier.Wide(t)
 	t.Parallel()
 	for _, language := range []string{"python", "async", "django", "spring"} {
@@ -139,7 +151,7 @@ func TestContract_HoldsWithBatches(t *testing.T) {
 					}
 					t.Parallel()
 					w := newWorld(t, language, dialect)
-					w.batched = true
+					change(w)
 					c.run(w)
 				})
 			}

@@ -183,6 +183,26 @@ func hungHandler(w *world) {
 	w.settle()
 }
 
+// The next owner reads the later records of the partition again, and takes them for duplicates.
+func hungKey(w *world) {
+	w.batched, w.sideBySide = false, true
+	w.setUp()
+	stuck, keys := filepath.Join(w.t.TempDir(), "stuck"), keysOn(0, 6)
+	require.NoError(w.t, os.WriteFile(stuck, nil, 0o600))
+	replica := w.start(next, "STUCK_FILE="+stuck)
+	waiting := w.write(w.event("OrderStuck", keys[0]), w.event("OrderCreated", keys[0]))
+	for i := range 40 {
+		w.expect(w.write(w.event("OrderCreated", keys[1+i%5]))...)
+	}
+	w.requireWaiting(waiting[0], time.Second)
+
+	replica.end(syscall.SIGKILL)
+	require.NoError(w.t, os.Remove(stuck))
+	w.launch(next)
+	w.expect(waiting...)
+	w.settle()
+}
+
 func kafkaDown(w *world) {
 	w.setUp()
 	replica := w.launch(current, "KAFKA_BOOTSTRAP_SERVERS="+testport.Reserve(w.t).String())

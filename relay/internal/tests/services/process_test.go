@@ -55,12 +55,29 @@ func (w *world) run(cmd *exec.Cmd) *process {
 // launch starts a replica.
 func (w *world) launch(v variant, env ...string) *process {
 	line := command(w.t, w.language, v)
-	if w.batched && isSpring(w.language) {
-		line = append(line, "--postrider.batch=100")
-	} else if w.batched {
-		line = slices.Insert(line, 1, "testdata/python/batched.py")
+	switch {
+	case w.batched && w.language == "go":
+		env = append(env, "POSTRIDER_BATCH=100")
+	case w.batched:
+		line = w.withOption(line, "batch", 100)
+	case w.sideBySide && !slices.Contains(env, hold):
+		line = w.withKeysAtOnce(line)
 	}
 	return w.launchLine(line, env...)
+}
+
+func (w *world) withKeysAtOnce(line []string) []string {
+	if w.language == "go" {
+		return line
+	}
+	return w.withOption(line, "partition_concurrency", 4)
+}
+
+func (w *world) withOption(line []string, name string, value int) []string {
+	if isSpring(w.language) {
+		return append(line, fmt.Sprintf("--postrider.%s=%d", strings.ReplaceAll(name, "_", "-"), value))
+	}
+	return slices.Insert(line, 1, "testdata/python/with_options.py", fmt.Sprintf(`{%q: %d}`, name, value))
 }
 
 // launchLine gives the replica a zone that is far from UTC, to expose any comparison of local times.

@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
 // BenchmarkDjango compares its consumer with that for SQLAlchemy, on the same drivers. Run it with -benchtime 1x.
@@ -22,6 +25,55 @@ func BenchmarkDjango(b *testing.B) {
 				}
 				compareRates(b, "django/sqlalchemy", launch("django"), launch("python"))
 			})
+		}
+	}
+}
+
+// BenchmarkSlowHandlers has one partition, and an upsert that waits 20 ms in the database. Run it with -benchtime 1x.
+func BenchmarkSlowHandlers(b *testing.B) {
+	source := newWorld(b, "", "sqlite")
+	kafkatest.CreateTopic(b, source.brokers, source.name, 1, nil)
+	source.fill(200*speedKeys, func(*kgo.Record, int) {})
+	for _, dialect := range []string{"postgres", "mysql"} {
+		launch := func(b *testing.B, language string, isLoop bool, flags ...string) *process {
+			w := worldWithoutLedger(b, language, dialect)
+			w.exec(map[string]string{
+				"postgres": "CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.02); RETURN NEW; END';" +
+					"CREATE TRIGGER slow BEFORE INSERT ON customer_totals FOR EACH ROW EXECUTE FUNCTION slow()",
+				"mysql": "CREATE TRIGGER slow BEFORE INSERT ON customer_totals FOR EACH ROW DO SLEEP(0.02)",
+			}[dialect])
+			return w.launchLine(append(w.contender(b, isLoop), flags...), "ORDERS_TOPIC="+source.name, "POSTRIDER_CONCURRENCY=32",
+				"POSTRIDER_PARTITIONCONCURRENCY=32", "SPRING_DATASOURCE_HIKARI_MAXIMUMPOOLSIZE=34")
+		}
+		for language, loop := range map[string]string{"async": "python", "django": "django", "spring": "spring"} {
+			b.Run(dialect+"/"+language, func(b *testing.B) {
+				compareRates(b, "library/loop", launch(b, language, false), launch(b, loop, true))
+			})
+		}
+		b.Run(dialect+"/ParallelConsumer", func(b *testing.B) {
+			peer := launch(b, "spring-peer", false, "--spring.profiles.active=parallel", "--spring.kafka.listener.auto-startup=false")
+			compareRates(b, "library/peer", launch(b, "spring", false), peer)
+		})
+	}
+}
+
+// BenchmarkBackfills compares a consumer that reads a backfill with one that reads its topic. Run it with -benchtime 1x.
+func BenchmarkBackfills(b *testing.B) {
+	source := newWorld(b, "", "sqlite")
+	source.create()
+	source.fillTopic()
+	for _, dialect := range []string{"postgres", "mysql"} {
+		for _, language := range []string{"go", "python", "django", "spring"} {
+			for batch, backlog := range map[string]int{"1": speedBacklog / 4, "100": speedBacklog} {
+				b.Run(dialect+"/"+language+"/batch="+batch, func(b *testing.B) {
+					w, usual := worldWithoutLedger(b, language, dialect), worldWithoutLedger(b, language, dialect)
+					kafkatest.CreateTopic(b, w.brokers, w.name+".replay", partitions, nil)
+					w.fill(backlog, func(r *kgo.Record, n int) { w.asBackfilled(r, n) })
+					compareRates(b, "backfill/topic", w.launchLine(w.contender(b, false), "POSTRIDER_BATCH="+batch),
+						usual.launchLine(usual.contender(b, false), "POSTRIDER_BATCH="+batch, "ORDERS_TOPIC="+source.name))
+					require.Less(b, w.applied(), backlog, "the backfill ended during the measurement")
+				})
+			}
 		}
 	}
 }

@@ -38,9 +38,11 @@ func BenchmarkConsumers(b *testing.B) {
 }
 
 // fillTopic produces records with the relay's headers. Every order has the amount 1.
-func (w *world) fillTopic() {
+func (w *world) fillTopic() { w.fill(speedBacklog, func(*kgo.Record, int) {}) }
+
+func (w *world) fill(count int, change func(r *kgo.Record, n int)) {
 	client := kafkatest.Client(w.t, w.brokers)
-	for sent := 0; sent < speedBacklog; sent += speedKeys {
+	for sent := 0; sent < count; sent += speedKeys {
 		var records []*kgo.Record
 		for i := range speedKeys {
 			key := fmt.Sprint("k", i)
@@ -49,6 +51,7 @@ func (w *world) fillTopic() {
 				"aggregate_id": key, "content-type": "application/json"} {
 				r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 			}
+			change(r, sent+i)
 			records = append(records, r)
 		}
 		require.NoError(w.t, client.ProduceSync(w.t.Context(), records...).FirstErr())
@@ -120,10 +123,12 @@ func (w *world) contender(b *testing.B, isLoop bool) []string {
 	switch {
 	case w.language == "go":
 		return command(b, "go", current)
+	case w.language == "spring-peer":
+		return command(b, w.language, current)
 	case w.language == "spring" && isLoop:
 		return append(command(b, "spring", current), "--spring.profiles.active=loop", "--spring.kafka.listener.auto-startup=false")
 	case w.language == "spring":
-		return append(command(b, "spring", current), "--postrider.concurrency=1")
+		return append(command(b, "spring", current), "--spring.kafka.listener.concurrency=1")
 	case w.language == "django":
 		return []string{djangoPython(b), "testdata/python/django_speed.py", map[bool]string{true: "loop", false: "library"}[isLoop]}
 	case w.language == "async" && isLoop:

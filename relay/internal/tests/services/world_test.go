@@ -29,7 +29,8 @@ type world struct {
 	t                 testing.TB
 	language, dialect string
 	name              string // The database, the outbox, the topic and the group all have this name.
-	batched           bool   // The replicas in Python and Spring have batches of 100.
+	batched           bool   // The replicas have batches of 100.
+	sideBySide        bool   // Those in Python and Spring run four keys of a partition at once, as Go's do anyway.
 	server            string // This is the URL of the test's own database server, if it has one.
 	proxy             string // The replicas, the relay and the commands reach that server through this host and port.
 	pooled            bool   // The proxy is a transaction pooler, so the drivers must keep no prepared statements.

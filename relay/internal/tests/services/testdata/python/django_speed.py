@@ -33,7 +33,8 @@ def loop():
 def library():
     handlers = Handlers()
     handlers.on("OrderCreated", NewOrder)(lambda event: add(event.payload))
-    with Consumer(handlers, group=group, topics=[topic], batch=int(os.environ.get("POSTRIDER_BATCH", "1"))):
+    batch, keys = (int(os.environ.get(f"POSTRIDER_{name}", "1")) for name in ("BATCH", "PARTITIONCONCURRENCY"))
+    with Consumer(handlers, group=group, topics=[topic], batch=batch, concurrency=keys, partition_concurrency=keys):
         threading.Event().wait()
 
 

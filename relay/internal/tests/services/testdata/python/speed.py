@@ -19,6 +19,10 @@ kafka = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 options = {"kafka": kafka, "group": group, "topics": [topic]}
 if batch := os.environ.get("POSTRIDER_BATCH"):
     options["batch"] = int(batch)
+pool = {}
+if keys := int(os.environ.get("POSTRIDER_PARTITIONCONCURRENCY", "0")):
+    options |= {"concurrency": keys, "partition_concurrency": keys}
+    pool = {"pool_size": keys + 2}
 mysql = url.drivername == "mysql"
 ADD = ADD_ON_MYSQL if mysql else ADD_ON_CONFLICT
 ROW = "INTO inbox_events (consumer_group, event_id) VALUES (:group, :id)"
@@ -32,12 +36,12 @@ def add(session, order):
 
 def sessions():
     driver = f"mysql+{os.environ.get('MYSQL_DRIVER', 'pymysql')}" if mysql else "postgresql+psycopg"
-    return sessionmaker(create_engine(url.set(drivername=driver, query={})))
+    return sessionmaker(create_engine(url.set(drivername=driver, query={}), **pool))
 
 
 def async_sessions():
     driver = "mysql+asyncmy" if mysql else "postgresql+asyncpg"
-    return async_sessionmaker(create_async_engine(url.set(drivername=driver, query={})), expire_on_commit=False)
+    return async_sessionmaker(create_async_engine(url.set(drivername=driver, query={}), **pool), expire_on_commit=False)
 
 
 def loop():

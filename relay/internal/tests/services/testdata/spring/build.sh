@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Usage: build.sh boot3|boot4|boot4-avro|COMMIT
+# Usage: build.sh boot3|boot4|boot4-avro|boot4-peer|COMMIT
 #
 # Builds $OUT/KIND/shop/target/shop.jar from a copy of $EXAMPLES/spring, and installs nothing.
 
@@ -23,6 +23,10 @@ cd "$dir"
 if [ "$1" = boot4-avro ]; then
     cp "$testdata"/avro/*.java shop/src/main/java/example/shop
     sed -i.old 's|<dependencies>|&<dependency><groupId>io.apicurio</groupId><artifactId>apicurio-registry-serdes-avro-serde</artifactId><version>2.6.13.Final</version></dependency>|' shop/pom.xml
+fi
+if [ "$1" = boot4-peer ]; then
+    cp "$testdata"/peer/*.java shop/src/main/java/example/shop
+    sed -i.old 's|<dependencies>|&<dependency><groupId>io.confluent.parallelconsumer</groupId><artifactId>parallel-consumer-core</artifactId><version>0.5.3.3</version></dependency>|' shop/pom.xml
 fi
 if [ "$1" = boot3 ]; then
     rm -f shop/src/main/java/example/shop/Loop.java shop/src/main/java/example/shop/WriteSpeed.java # These baselines for speed use Jackson 3.
