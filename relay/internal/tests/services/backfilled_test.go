@@ -32,6 +32,7 @@ func backfillInBatches(w *world) {
 // The member has just read which keys are parked when the row appears. Another event fails, and parks its own key.
 func backfillBehindAParkedKey(w *world) {
 	w.setUp()
+	kafkatest.CreateTopic(w.t, w.brokers, w.name+".replay", partitions, nil) // For Go, the command would create it.
 	w.start(next)
 	client, keys := kafkatest.Client(w.t, w.brokers), keysOn(0, 12)
 	var records []*kgo.Record

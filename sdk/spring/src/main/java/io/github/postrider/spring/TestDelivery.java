@@ -38,7 +38,7 @@ record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext
         var delivery = new Delivery(recordOf(row), null);
         // A consumer that holds looks for no parked keys, of which a test has none.
         var options = new GroupOptions(Set.of("test"), false, Set.of(), OnFailure.HOLD, Duration.ZERO, Duration.ZERO,
-                false, null, null, 1, null, null);
+                false, null, null, 1, 1, null, null);
         var properties = new GroupSettings(handlers.settings.prefix(), group, options, handlers.settings.schema());
         var inbox = new Inbox(properties, dataSource, TransactionManagers.of(dataSource, context), handlers, it -> {});
         var attempt = new Attempt(inbox, delivery);
