@@ -20,9 +20,14 @@ PROJECT = Path(__file__).parent / "django_project"
 # dev/test names a later Python, with the newest Django, for a second run.
 PYTHON = os.environ.get("POSTRIDER_TEST_DJANGO_PYTHON", sys.executable)
 ENGINES = {"postgres": "postgresql", "mysql": "mysql", "mariadb": "mysql", "sqlite": "sqlite3"}
-CASES = [("postgres", "postgresql+psycopg"), ("sqlite", "sqlite+pysqlite")]
+CASES = [("postgres", "postgresql+psycopg")]
 if IS_WIDE:
-    CASES += [("postgres", "postgresql+psycopg2"), ("mysql", "mysql+mysqldb"), ("mariadb", "mysql+mysqldb")]
+    CASES += [
+        ("sqlite", "sqlite+pysqlite"),
+        ("postgres", "postgresql+psycopg2"),
+        ("mysql", "mysql+mysqldb"),
+        ("mariadb", "mysql+mysqldb"),
+    ]
 
 
 def settings_of(db):

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from urllib.parse import urlsplit
 
 import pytest
-from conftest import once_on, until, wide
+from conftest import IS_WIDE, once_on, until, wide
 from service import Proxy
 from sqlalchemy import create_engine
 
@@ -130,7 +130,7 @@ def test_a_second_signal_ends_it_at_once(shop, worker):
 
 
 @once_on("postgres")
-@pytest.mark.parametrize("which", ["first", "second"])
+@pytest.mark.parametrize("which", ["first", "second"] if IS_WIDE else ["first"])
 def test_a_consumer_that_cannot_start_stops_the_others(worker, which):
     with worker(f"{which}['bootstrap.server'] = 'x'") as process:
         assert process.wait(90) == 1

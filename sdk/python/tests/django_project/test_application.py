@@ -77,7 +77,6 @@ def test_flush_empties_the_outbox_only_after_a_yes(monkeypatch):
         assert len(written_events()) == left
 
 
-@only_on("sqlite")
 @pytest.mark.parametrize(
     ("setting", "message"),
     [
@@ -101,7 +100,6 @@ def test_the_check_finds_a_mistake(settings, setting, message):
     assert message in error.msg
 
 
-@only_on("sqlite")
 def test_the_check_needs_no_client_and_no_key_file(settings, monkeypatch, configure):
     monkeypatch.setitem(sys.modules, "confluent_kafka", None)
     groups = {"a": GROUP | {"key_file": "/missing"}, "b": GROUP | {"decode": "confluent_kafka.decode"}}

@@ -31,10 +31,11 @@ record Parallel(JdbcTemplate jdbc, TransactionTemplate transactions, CustomerTot
                 : "INSERT IGNORE " + row;
         Map<String, Object> settings = Map.of("group.id", group, "auto.offset.reset", "earliest", "enable.auto.commit",
                 false, "bootstrap.servers", environment.getRequiredProperty("spring.kafka.bootstrap-servers"));
-        var processor = ParallelStreamProcessor.createEosStreamProcessor(ParallelConsumerOptions.<String, String>builder()
+        var options = ParallelConsumerOptions.<String, String>builder()
                 .consumer(new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer()))
-                .ordering(ProcessingOrder.KEY).maxConcurrency(32).ignoreReflectiveAccessExceptionsForAutoCommitDisabledCheck(true)
-                .build());
+                .ordering(ProcessingOrder.KEY).maxConcurrency(32)
+                .ignoreReflectiveAccessExceptionsForAutoCommitDisabledCheck(true).build();
+        var processor = ParallelStreamProcessor.createEosStreamProcessor(options);
         processor.subscribe(List.of(environment.getRequiredProperty("postrider.topics")));
         processor.poll(context -> transactions.executeWithoutResult(status -> {
             var record = context.getSingleConsumerRecord();
