@@ -5,6 +5,7 @@ import functools
 import json
 import math
 import random
+import re
 import warnings
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
@@ -117,6 +118,8 @@ def test_a_value_that_would_be_lost_is_refused_by_name(payload, message):
     with pytest.raises((TypeError, ValueError), match=message) as raised:
         _as_json(payload)
     assert "hush" not in str(raised.value)
+    with pytest.raises(raised.type, match=re.escape(str(raised.value).replace("payload", "payload[]", 1))):
+        _as_json([payload, payload])  # A list of like objects takes a quicker path.
 
 
 @pytest.mark.parametrize(

@@ -145,25 +145,28 @@ func (w *world) contender(b *testing.B, isLoop bool) []string {
 // BenchmarkWriters times many events in one call, beside the driver's batch insert of the same rows.
 func BenchmarkWriters(b *testing.B) {
 	for _, dialect := range []string{"postgres", "mysql"} {
-		for _, language := range []string{"python", "spring"} {
+		for _, language := range []string{"python", "django", "spring"} {
 			for _, events := range []string{"10000", "100000"} {
-				b.Run(dialect+"/"+language+"/"+events, func(b *testing.B) { timeWriters(b, newWorld(b, language, dialect), events) })
+				b.Run(dialect+"/"+language+"/"+events, func(b *testing.B) { timeWriters(b, newWorld(b, language, dialect), events, "0") })
+			}
+			if language != "spring" {
+				b.Run(dialect+"/"+language+"/lines", func(b *testing.B) { timeWriters(b, newWorld(b, language, dialect), "10000", "50") })
 			}
 		}
 	}
 }
 
-func timeWriters(b *testing.B, w *world, events string) {
+func timeWriters(b *testing.B, w *world, events, lines string) {
 	w.create()
 	var line []string
-	if w.language == "python" {
-		line = []string{python(b), "testdata/python/write_speed.py"}
+	if w.language != "spring" {
+		line = []string{djangoPython(b), "testdata/python/write_speed.py", w.language}
 	} else { // Without its option, each driver would send a statement for every row.
 		option := map[string]string{"postgres": "reWriteBatchedInserts", "mysql": "rewriteBatchedStatements"}[w.dialect]
 		line = append(command(b, "spring", current), "--spring.profiles.active=write-speed", "--spring.kafka.listener.auto-startup=false",
 			"--spring.datasource.hikari.data-source-properties."+option+"=true")
 	}
-	p := w.launchLine(line, "EVENTS="+events, "_JAVA_OPTIONS=-Xmx1g")
+	p := w.launchLine(line, "EVENTS="+events, "LINES="+lines, "_JAVA_OPTIONS=-Xmx1g")
 	p.signaled = true // It may end by itself.
 	p.awaitLog(`seconds: .*\n`)
 	var driver, library float64

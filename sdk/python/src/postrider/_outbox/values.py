@@ -3,12 +3,13 @@
 import dataclasses
 import math
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from datetime import date, datetime
 from decimal import Decimal
 from functools import lru_cache
+from itertools import chain
 from typing import Any, NamedTuple, get_type_hints
 from uuid import UUID
 
@@ -95,12 +96,27 @@ def findings(value: object, dump: object, config: Mapping[str, Any] | None) -> I
                 "", Lost(f"is a {type(value).__name__}, whose items would be left out; pass list() of it"), None
             )
         items = value if isinstance(value, list | tuple) and len(value) == len(dump) else (None,) * len(dump)
-        for item, dumped in zip(items, dump, strict=True):
+        for item, dumped in () if _are_flat(items, dump) else zip(items, dump, strict=True):
             if type(dumped) not in _SAFE:
                 for found in findings(item, dumped, config):
                     yield found._replace(path=f"[]{found.path}")
     elif not isinstance(dump, float) or not math.isfinite(dump):
         yield Finding("", dump, config)
+
+
+def _are_flat(items: Sequence[object], dumps: Collection[Any]) -> bool:
+    """Clears a list of simple objects, such as an order's lines, without a step in Python for each."""
+    if len(kinds := set(map(type, items))) != 1 or set(map(type, dumps)) != {dict}:
+        return False
+    if isinstance(items[0], RootModel):
+        return False
+    cls = _describe(kinds.pop())
+    if cls and (cls.annotated or cls.is_row or cls.has_plain_class or min(map(len, dumps)) < (len(cls.written) or 1)):
+        return False
+    values = list(chain.from_iterable(map(dict.values, dumps)))
+    types = set(map(type, values))
+    floats = filter(float.__instancecheck__, values) if float in types else ()
+    return types - _SAFE <= {float} and all(map(math.isfinite, floats))
 
 
 def _in_object(value: object, dump: dict[Any, Any], config: Mapping[str, Any] | None) -> Iterator[Finding]:
