@@ -43,7 +43,7 @@ func BenchmarkSlowHandlers(b *testing.B) {
 				"mysql": "CREATE TRIGGER slow BEFORE INSERT ON customer_totals FOR EACH ROW DO SLEEP(0.02)",
 			}[dialect])
 			return w.launchLine(append(w.contender(b, isLoop), flags...), "ORDERS_TOPIC="+source.name, "POSTRIDER_CONCURRENCY=32",
-				"POSTRIDER_PARTITIONCONCURRENCY=32", "SPRING_DATASOURCE_HIKARI_MAXIMUMPOOLSIZE=34", "_JAVA_OPTIONS=-Xmx2g") // The peer needs that heap.
+				"POSTRIDER_PARTITIONCONCURRENCY=32", "SPRING_DATASOURCE_HIKARI_MAXIMUMPOOLSIZE=34")
 		}
 		for language, loop := range map[string]string{"async": "python", "django": "django", "spring": "spring"} {
 			b.Run(dialect+"/"+language, func(b *testing.B) {

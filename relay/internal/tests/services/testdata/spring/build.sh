@@ -27,6 +27,8 @@ fi
 if [ "$1" = boot4-peer ]; then
     cp "$testdata"/peer/*.java shop/src/main/java/example/shop
     sed -i.old 's|<dependencies>|&<dependency><groupId>io.confluent.parallelconsumer</groupId><artifactId>parallel-consumer-core</artifactId><version>0.5.3.3</version></dependency>|' shop/pom.xml
+    # With the client of Kafka 4, it fetches records but handles none.
+    sed -i.old 's|<dependencies>|&<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>3.9.1</version></dependency>|' shop/pom.xml
 fi
 if [ "$1" = boot3 ]; then
     rm -f shop/src/main/java/example/shop/Loop.java shop/src/main/java/example/shop/WriteSpeed.java # These baselines for speed use Jackson 3.
