@@ -13,7 +13,6 @@ from typing import Any, cast
 from django.db import Error, connections
 
 from .._base import port
-from .._base.database import MYSQL
 from .._base.errors import ConsumerError, summary
 from .._inbox.batch import Batch
 from .._inbox.handlers import Entry, Event
@@ -156,7 +155,8 @@ class _Kept(Adapter):
     def close(self) -> None:
         super().close()
         self.wrapper.queries_log.clear()
-        if self.database not in MYSQL:  # There it would take two round trips for each event.
+        # Autocommit stays off to save time, except for a pool, and for PostgreSQL's health check, which is a query.
+        if self.source.max_connections or (self.wrapper.health_check_enabled and self.database == "postgres"):
             self.restore_autocommit()
         if self.source.max_connections:
             self.wrapper.close()
