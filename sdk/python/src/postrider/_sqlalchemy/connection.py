@@ -67,12 +67,15 @@ class Adapter(port.Connection):
         arguments: Any = values if order is None else tuple(values[name] for name in order)
         cursor, driver = None, self.inner.connection
         try:
-            cursor = driver.cursor()
+            cursor = driver.info.pop("postrider_cursor", None) or driver.cursor()
             cursor.execute(sql, arguments)
             # Reading a description is slow in psycopg.
             rows = cursor.fetchall() if "RETURNING" in statement or statement.startswith("SELECT") else ()
             count = cursor.rowcount
-            cursor.close()
+            if self.inner.dialect.driver == "psycopg":  # Its cursor remembers how to convert a statement's values.
+                driver.info["postrider_cursor"] = cursor
+            else:
+                cursor.close()
         except BaseException as error:
             private.raise_as_own(self.inner, error, sql, cursor)
         return Result(count, rows)

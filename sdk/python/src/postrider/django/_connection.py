@@ -93,20 +93,26 @@ class Adapter(port.Connection):
             return Result(-1, cursor.fetchall()) if cursor.description else Result(cursor.rowcount, ())
 
     def execute_on_driver(self, statement: str, values: Mapping[str, object]) -> Result:
-        with self._cursor() as cursor, self.wrapper.wrap_database_errors:
-            self.wrapper.validate_no_broken_transaction()
-            inner = cursor.cursor
-            inner.execute(*_bound(statement, values))
-            # Reading a description is slow in psycopg.
-            rows = inner.fetchall() if "RETURNING" in statement or statement.startswith("SELECT") else ()
-            return Result(inner.rowcount, rows)
+        with self._cursor() as cursor:
+            return self._execute_on(cursor.cursor, statement, values)
 
     read_catalog = execute_on_driver  # Otherwise assertNumQueries would count it in whichever test writes first.
 
-    def _cursor(self) -> Any:  # noqa: ANN401
+    def _execute_on(self, cursor: Any, statement: str, values: Mapping[str, object]) -> Result:  # noqa: ANN401
+        self.wrapper.validate_no_broken_transaction()
+        with self.wrapper.wrap_database_errors:
+            cursor.execute(*_bound(statement, values))
+            # Reading a description is slow in psycopg.
+            rows = cursor.fetchall() if "RETURNING" in statement or statement.startswith("SELECT") else ()
+            return Result(cursor.rowcount, rows)
+
+    def _use(self) -> None:
         if self.is_lost:
             raise ConnectionError("the connection to the database was lost")
         self._has_statements = True
+
+    def _cursor(self) -> Any:  # noqa: ANN401
+        self._use()
         return self.wrapper.cursor()
 
     def insert(self, table: TableName, rows: list[Row], computed: Mapping[str, object], *, unless_taken: bool) -> bool:

@@ -5,15 +5,16 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from functools import cache
+from functools import cache, cached_property
 from typing import Any, cast
 
 from django.db import Error, connections
 
 from .._base import port
 from .._base.errors import ConsumerError, summary
+from .._base.port import Result
 from .._inbox.batch import Batch
 from .._inbox.handlers import Entry, Event
 from .._inbox.host import Host
@@ -145,6 +146,18 @@ def run_hooks(hooks: list[_private.Hook]) -> None:
 class _Kept(Adapter):
     source: Alias
 
+    def execute_on_driver(self, statement: str, values: Mapping[str, object]) -> Result:
+        """A cursor of psycopg remembers how to convert a statement's values. These statements name their schema."""
+        if self.database != "postgres":
+            return super().execute_on_driver(statement, values)
+        self._use()
+        return self._execute_on(self._own_cursor, statement, values)
+
+    @cached_property
+    def _own_cursor(self) -> object:
+        with self.wrapper.wrap_database_errors:
+            return self.driver.cursor()
+
     def restore_autocommit(self) -> None:
         try:
             if not self.is_lost and not self.wrapper.autocommit:
@@ -156,7 +169,9 @@ class _Kept(Adapter):
         super().close()
         self.wrapper.queries_log.clear()
         # Autocommit stays off to save time, except for a pool, and for PostgreSQL's health check, which is a query.
-        if self.source.max_connections or (self.wrapper.health_check_enabled and self.database == "postgres"):
+        if self.source.max_connections or (
+            self.database == "postgres" and self.wrapper.settings_dict["CONN_HEALTH_CHECKS"]
+        ):
             self.restore_autocommit()
         if self.source.max_connections:
             self.wrapper.close()
