@@ -371,6 +371,7 @@ metadata.create_all(engine)
 session = sqlalchemy.orm.Session(engine)
 postrider.write_event(session, "T", {}, aggregate_type="A", aggregate_id=1)
 print(len(postrider.testing.written_events(session)))
+engine = sqlalchemy.create_engine("sqlite:///unused")
 postrider.Consumer(engine, postrider.Handlers(), kafka={}, group="g", topics=["t"]).__enter__()
 """
     result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)

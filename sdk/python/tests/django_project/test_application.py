@@ -113,6 +113,7 @@ def test_the_check_needs_no_client_and_no_key_file(settings, monkeypatch, config
 
 
 @only_on("sqlite")
+@committing
 def test_the_command_and_the_consumer_refuse_what_cannot_run(settings, monkeypatch):
     with pytest.raises(CommandError, match="there is no consumer to run"):
         call_command("postrider_consume")

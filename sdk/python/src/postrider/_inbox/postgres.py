@@ -10,7 +10,7 @@ from .._base.sql import run_on_driver
 
 _FLAG = "default_transaction_read_only"
 SET_FLAG = f"set_config('{_FLAG}', 'on', true)"
-_IDLE, _IN_TRANSACTION = 0, 2
+IDLE, _IN_TRANSACTION = 0, 2
 # This needs no table, for which a handler's SET LOCAL ROLE could have taken the privilege.
 _NOT_ABORTED = "SELECT pg_catalog.pg_xact_status(CAST(CAST(:transaction AS text) AS xid8)) <> 'aborted'"
 # A COMMIT has to read such a cursor, and so fails.
@@ -30,7 +30,7 @@ def flag(connection: Connection) -> str | None:
 def has_ended(connection: Connection, flag_before: str | None) -> bool:
     """This can miss an end, so only is_intact proves that there was none."""
     now = flag(connection) if flag_before == "off" else None
-    return now == "off" if now else _status(connection) == _IDLE
+    return now == "off" if now else _status(connection) == IDLE
 
 
 def is_intact(connection: Connection, flag_before: str | None, transaction: object) -> bool:
@@ -44,5 +44,5 @@ def _status(connection: Connection) -> int | None:
     """asyncpg does not tell a failed transaction from a sound one."""
     driver = connection.driver
     if hasattr(driver, "is_in_transaction"):
-        return None if driver.is_in_transaction() else _IDLE
+        return None if driver.is_in_transaction() else IDLE
     return getattr(getattr(driver, "info", None), "transaction_status", None)

@@ -6,7 +6,7 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Generator, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import cache, cached_property
 from typing import Any, cast
 
@@ -15,6 +15,7 @@ from django.db import Error, connections
 from .._base import port
 from .._base.errors import ConsumerError, summary
 from .._base.port import Result
+from .._inbox import postgres
 from .._inbox.batch import Batch
 from .._inbox.handlers import Entry, Event
 from .._inbox.host import Host
@@ -119,7 +120,8 @@ class Alias(Host):
         """Takes the event's hooks from Django, where the failure of one would drop those of a whole batch."""
         wrapper = connection.wrapper
         earlier = _private.count_hooks(wrapper)
-        with Handling(connection):
+        is_psycopg2 = type(connection.driver).__module__.startswith("psycopg2")
+        with Handling(connection), wrapper.execute_wrapper(_in_a_transaction) if is_psycopg2 else nullcontext():
             if (result := entry.handler(given)) is not None:
                 self.finish(result)
         if wrapper.closed_in_transaction:
@@ -130,6 +132,13 @@ class Alias(Host):
         if hooks:
             with self._in_autocommit():
                 run_hooks(hooks)
+
+
+def _in_a_transaction(execute: Callable[..., object], sql: str, values: object, many: bool, context: Any) -> object:  # noqa: ANN401
+    """psycopg2 misses a handler's own ROLLBACK or COMMIT, and would let each later statement commit by itself."""
+    if (driver := context["connection"].connection).info.transaction_status == postgres.IDLE:
+        driver.rollback()  # It then begins another.
+    return execute(sql, values, many, context)
 
 
 def run_hooks(hooks: list[_private.Hook]) -> None:
