@@ -138,9 +138,11 @@ func afterEachRelease(w *world) {
 
 	for _, e := range open {
 		shown := w.postrider("deadletters", "show", "--group", w.name, e.id, "--payload")
-		for _, part := range []string{e.key, e.kind, "no_fault", secret} {
+		for _, part := range []string{e.key, e.kind, secret} {
 			require.Contains(w.t, shown, part)
 		}
+		// On SQLite the constraint's name is in a trigger's message, which 0.8.0 reduces to its code.
+		require.Regexp(w.t, "no_fault|SQLITE_CONSTRAINT_TRIGGER", shown)
 	}
 	w.heal()
 	w.start(current)
