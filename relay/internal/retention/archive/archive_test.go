@@ -66,6 +66,7 @@ func TestReaderReturnsTheWholeFileOrAnError(t *testing.T) {
 	for _, c := range [][3]string{
 		{`"version":1`, `"version":2`, "newer Postrider"}, {`"rows":3`, `"rows":4`, "expected 4"},
 		{"{\"rows\":3}\n", "", "trailer is missing"}, {`{"p":null}`, `{}`, "line 3"}, {"DEAD", "NEW", "line 3"},
+		{`{"p":null}`, `{"p":1}`, "line 3"}, {`{"p":null}`, `{"p":null,"q":null}`, "line 3"}, {`"AP8="`, `"!"`, "line 2"}, {`"base64"`, `"hex"`, "line 2"},
 		{version1, version1 + version1, "follows the trailer"},
 	} {
 		_, err := payloads(zipped(strings.Replace(version1, c[0], c[1], 1)))

@@ -4,13 +4,14 @@ package archive
 
 import (
 	"bufio"
-	"compress/gzip"
+	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/klauspost/compress/gzip"
 
 	"github.com/postrider/postrider/relay/internal/event"
 )
@@ -32,13 +33,13 @@ type header struct {
 
 // record is one archived row. A nil value is NULL.
 type record struct {
-	Row    string            `json:"row"`
-	State  event.State       `json:"state"`
-	Values map[string]*value `json:"values"`
+	Row    string
+	State  event.State
+	Values map[string]*value
 	// Topic is the one that an operator chose for the event, if no topic column holds it.
-	Topic string `json:"topic,omitempty"`
+	Topic string
 	// Storage holds SQLite's storage class for values that are not text: there, any column can hold any type.
-	Storage map[string]string `json:"storage,omitempty"`
+	Storage map[string]string
 }
 
 // trailer is the last line of a file.
@@ -49,28 +50,55 @@ type trailer struct {
 // value holds arbitrary bytes. Text is written as a JSON string, which is searchable and compresses well.
 type value string
 
-type binaryValue struct {
-	Base64 []byte `json:"base64"`
+// rowLine is a record with values of JSON's own types. With methods on value, encoding/json would scan each payload three times.
+type rowLine struct {
+	Row     string            `json:"row"`
+	State   event.State       `json:"state"`
+	Values  map[string]any    `json:"values"`
+	Topic   string            `json:"topic,omitempty"`
+	Storage map[string]string `json:"storage,omitempty"`
 }
 
-func (v *value) MarshalJSON() ([]byte, error) {
-	s := string(*v)
-	if utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' && r != '\n' && r != '\r' && r != '\t' }) {
-		return json.Marshal(s)
+func isControl(r rune) bool { return r < ' ' && r != '\n' && r != '\r' && r != '\t' }
+
+func (r record) line() rowLine {
+	values := make(map[string]any, len(r.Values))
+	for name, v := range r.Values {
+		switch {
+		case v == nil:
+			values[name] = nil
+		case utf8.ValidString(string(*v)) && !strings.ContainsFunc(string(*v), isControl):
+			values[name] = v
+		default:
+			values[name] = map[string][]byte{"base64": []byte(*v)}
+		}
 	}
-	return json.Marshal(binaryValue{[]byte(s)})
+	return rowLine{r.Row, r.State, values, r.Topic, r.Storage}
 }
 
-func (v *value) UnmarshalJSON(data []byte) error {
-	if data[0] == '"' {
-		return json.Unmarshal(data, (*string)(v))
+// record reports whether the line is a valid row with the header's columns.
+func (l rowLine) record(h header) (record, bool) {
+	values := make(map[string]*value, len(l.Values))
+	for _, c := range h.Columns {
+		stored, ok := l.Values[c.Name]
+		switch stored := stored.(type) {
+		case nil:
+			values[c.Name] = nil
+		case string:
+			values[c.Name] = new(value(stored))
+		case map[string]any:
+			text, isText := stored["base64"].(string)
+			data, err := base64.StdEncoding.DecodeString(text)
+			values[c.Name], ok = new(value(data)), isText && err == nil
+		default:
+			ok = false
+		}
+		if !ok {
+			return record{}, false
+		}
 	}
-	var b binaryValue
-	if err := json.Unmarshal(data, &b); err != nil || b.Base64 == nil {
-		return errors.New("invalid value")
-	}
-	*v = value(b.Base64)
-	return nil
+	return record{l.Row, l.State, values, l.Topic, l.Storage},
+		len(l.Values) == len(h.Columns) && (l.State == event.StateSent || l.State == event.StateDead)
 }
 
 // source calls emit for each row of a file.
@@ -85,7 +113,7 @@ func encode(w io.Writer, h header, rows source) error {
 		return err
 	}
 	n := 0
-	if err := rows(func(r record) error { n++; return lines.Encode(r) }); err != nil {
+	if err := rows(func(r record) error { n++; return lines.Encode(r.line()) }); err != nil {
 		return err
 	}
 	if err := lines.Encode(trailer{&n}); err != nil {
@@ -95,15 +123,6 @@ func encode(w io.Writer, h header, rows source) error {
 		return err
 	}
 	return buffer.Flush()
-}
-
-func (r record) matches(h header) bool {
-	for _, c := range h.Columns {
-		if _, ok := r.Values[c.Name]; !ok {
-			return false
-		}
-	}
-	return len(r.Values) == len(h.Columns) && (r.State == event.StateSent || r.State == event.StateDead)
 }
 
 // decode calls each for every row. The checksum comes last, so the rows are trustworthy only once it has
@@ -129,10 +148,12 @@ func decode(r io.Reader, each func(record) error) (h header, err error) {
 	}
 	for n := 0; lines.next(maxLine); n++ {
 		var line struct {
-			record
+			rowLine
 			trailer
 		}
-		if !utf8.Valid(lines.line) || json.Unmarshal(lines.line, &line) != nil || line.Rows == nil && !line.matches(h) {
+		isJSON := utf8.Valid(lines.line) && json.Unmarshal(lines.line, &line) == nil
+		row, isRow := line.record(h)
+		if !isJSON || line.Rows == nil && !isRow {
 			return h, damaged("line %d is not a valid row", n+2)
 		}
 		if line.Rows != nil {
@@ -144,7 +165,7 @@ func decode(r io.Reader, each func(record) error) (h header, err error) {
 			}
 			return h, nil
 		}
-		if err := each(line.record); err != nil {
+		if err := each(row); err != nil {
 			return h, err
 		}
 	}

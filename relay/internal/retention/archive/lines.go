@@ -3,12 +3,13 @@ package archive
 import (
 	"bufio"
 	"bytes"
-	"compress/gzip"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"slices"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // A damaged file can expand a thousandfold, so lines are checked while they are read.
