@@ -39,30 +39,28 @@ func (b opsBed) history(ctx context.Context) error {
 		return err
 	} else if err := b.verifyInbox(ctx, admin); err != nil {
 		return err
-	}
-	ends, err := admin.ListEndOffsets(ctx, b.topic)
-	if err == nil {
-		_, err = admin.DeleteRecords(ctx, ends.Offsets())
-	}
-	if err != nil {
-		return err
 	} else if err := b.backfillAlone(ctx, admin); err != nil {
 		return err
 	}
 	return b.backfillConsumer(ctx, admin)
 }
 
-func (b opsBed) verifyInbox(ctx context.Context, admin *kadm.Client) error {
+// applyAll gives a group the inbox rows and positions that it would have after every published event.
+func (b opsBed) applyAll(ctx context.Context, admin *kadm.Client, group string) error {
 	topics, err := admin.ListTopics(ctx, b.topic)
 	if err != nil {
 		return err
 	}
 	id := topics[b.topic].ID
-	_, err = b.db.ExecContext(ctx, fmt.Sprintf(`INSERT INTO inbox_events (consumer_group, event_id) SELECT 'audited', event_id FROM outbox_events ORDER BY 2;
+	_, err = b.db.ExecContext(ctx, fmt.Sprintf(`INSERT INTO inbox_events (consumer_group, event_id) SELECT '%[1]s', event_id FROM outbox_events ORDER BY 2;
 		INSERT INTO inbox_watermarks (consumer_group, stream, record_key, version)
-		SELECT 'audited', 'position %s', '%x:' || kafka_partition, max(kafka_offset) + 1 FROM outbox_events GROUP BY kafka_partition;
-		ANALYZE inbox_events`, b.topic, id[:]))
-	if err != nil {
+		SELECT '%[1]s', 'position %s', '%x:' || kafka_partition, max(kafka_offset) + 1 FROM outbox_events GROUP BY kafka_partition;
+		ANALYZE inbox_events`, group, b.topic, id[:]))
+	return err
+}
+
+func (b opsBed) verifyInbox(ctx context.Context, admin *kadm.Client) error {
+	if err := b.applyAll(ctx, admin, "audited"); err != nil {
 		return err
 	}
 	plain, err := b.measure(ctx, b.s.rounds, "verify")
@@ -80,8 +78,14 @@ func (b opsBed) backfillArgs(group string) []string {
 	return []string{"inbox", "backfill", "--inbox", group + "=" + b.url, "--topics", b.topic, "--yes"}
 }
 
-// backfillAlone finds the command's own limit, with a reader that only inserts inbox rows in bulk.
+// backfillAlone empties the topic. It then finds the command's own limit, with a reader that only inserts inbox rows in bulk.
 func (b opsBed) backfillAlone(ctx context.Context, admin *kadm.Client) error {
+	ends, err := admin.ListEndOffsets(ctx, b.topic)
+	if err != nil {
+		return err
+	} else if _, err := admin.DeleteRecords(ctx, ends.Offsets()); err != nil {
+		return err
+	}
 	group := b.name + "-bulk"
 	defer removeGroup(ctx, b.s.kafka, group+".replay")
 	defer removeGroup(ctx, b.s.kafka, group)

@@ -110,6 +110,7 @@ func main() {
 			"  prune      rows deleted a second out of -events, compared with a raw DELETE loop\n"+
 			"  ops        status, trace and doctor on -kept rows and a tenth as many; verify of -events compared with their drain\n"+
 			"  history    verify --inbox of -events compared with verify; their backfill, alone and with the Go consumer\n"+
+			"  recipes    the commands that verify, rewind, rename, prune, drop, backfill, replay and erase, on -events with varied payloads\n"+
 			"  console-pages  each page of the web console, uncached, on -kept rows and a tenth as many\n"+
 			"  console-drain  drain of -events with ten open overviews, compared with none\n"+
 			"  scheduled  latency at -rate while -events scheduled events wait, compared with none\n"+
@@ -165,7 +166,7 @@ func run(ctx context.Context, s settings, what []string) error {
 	}
 	measures := map[string]func(context.Context, settings) error{
 		"drain": drain, "scheduled": scheduled, "writer": writerCost, "memory": memory, "idle": idle,
-		"lanes": lanesBeside, "flat": flat, "ops": ops, "history": history,
+		"lanes": lanesBeside, "flat": flat, "ops": ops, "history": history, "recipes": recipes,
 		"tenants": tenants, "soak": soak, "uuid": uuidDrain, "protect": protectCost, "convert": convertCost,
 		"console-pages": consolePages, "console-drain": consoleDrain,
 		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory, "warm-up": warmServers,
