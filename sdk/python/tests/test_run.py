@@ -31,13 +31,13 @@ exec(sys.argv[5])
 
 @plain.on("Noted", dict)
 def handle(session, event):
-    print("plain handler of", event.id, flush=True)
+    os.write(1, f"plain handler of {event.id}\\n".encode())  # The words of two threads' print() can interleave.
     while event.id == "hang" and os.path.exists(hold):
         time.sleep(0.02)
 
 @awaited.on("Noted", dict)
 async def handle(session, event):
-    print("async handler of", event.id, flush=True)
+    os.write(1, f"async handler of {event.id}\\n".encode())
     while event.id == "hang" and os.path.exists(hold):
         await asyncio.sleep(0.02)
 
