@@ -71,7 +71,7 @@ def test_a_handlers_own_commit_saves_nothing_if_it_then_fails(db, end):
     assert effects(db) == ["e1"]
 
 
-@on(every=False)
+@on()
 @pytest.mark.parametrize("rollback", [Session.rollback, lambda session: session.execute(text("ROLLBACK"))])
 def test_another_members_row_does_not_pass_for_one_that_was_rolled_back(db, rollback):
     def handle(session, given):
@@ -84,8 +84,7 @@ def test_another_members_row_does_not_pass_for_one_that_was_rolled_back(db, roll
     failure = attempt(db, handle)
     assert isinstance(failure, Exception)
     assert error_class(failure) == "retriable"
-    if db.server != "postgres":  # There, a statement after a raw ROLLBACK may commit by itself.
-        assert effects(db) == []
+    assert effects(db) == []
     assert attempt(db, handle) == "skipping duplicate"
 
 

@@ -2,7 +2,8 @@
 
 import asyncio
 import uuid
-from contextlib import suppress
+from contextlib import nullcontext, suppress
+from types import SimpleNamespace
 
 import pytest
 from conftest import ASYNC, on, once_on
@@ -104,6 +105,26 @@ def test_a_key_that_another_member_has_parked_is_found(db, monkeypatch, when):
     elif when == "reload":
         monkeypatch.setattr(parked_table, "RELOAD_AFTER", -1)
     assert outcome(inbox, event(2)) == "behind"
+
+
+@once_on("sqlite")
+@pytest.mark.parametrize(("age", "loads"), [(3.9, 0), (4.5, 1), (5.1, 2)])
+def test_one_worker_reloads_the_keys_while_the_others_can_still_use_them(db, monkeypatch, age, loads):
+    inbox, asked, now = inbox_of(db.observer), [], 100.0
+    monkeypatch.setattr(parked_table, "time", SimpleNamespace(monotonic=lambda: now))
+    assert outcome(inbox, event(0)) == "applied"
+    now += age
+
+    def overlap(connection, statement, row):
+        asked.append(statement)
+        if len(asked) == 1:
+            inbox.parked.may_have(SimpleNamespace(), event(2))  # This is another worker.
+        return SimpleNamespace(scalars=list)
+
+    monkeypatch.setattr(parked_table, "run", overlap)
+    monkeypatch.setattr(parked_table, "on_primary", nullcontext)
+    assert not inbox.parked.may_have(SimpleNamespace(), event(1))
+    assert len(asked) == loads
 
 
 @once_on("sqlite")

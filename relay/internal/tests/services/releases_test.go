@@ -141,8 +141,11 @@ func afterEachRelease(w *world) {
 		for _, part := range []string{e.key, e.kind, secret} {
 			require.Contains(w.t, shown, part)
 		}
-		// On SQLite the constraint's name is in a trigger's message, which 0.8.0 reduces to its code.
-		require.Regexp(w.t, "no_fault|SQLITE_CONSTRAINT_TRIGGER", shown)
+		reason := "no_fault"
+		if w.dialect == "sqlite" && w.language != "go" && strings.HasPrefix(e.key, "e1c03099") {
+			reason = "SQLITE_CONSTRAINT_TRIGGER" // The constraint's name is in a trigger's message, which 0.8.0 reduces to its code.
+		}
+		require.Contains(w.t, shown, reason)
 	}
 	w.heal()
 	w.start(current)

@@ -109,7 +109,7 @@ class Attempt:
             raise RejectedError("permanent", "the event is older than the inbox's horizon, and may be a duplicate")
         if is_behind:
             raise RejectedError("behind", "an earlier event of its key is parked")
-        if record.is_replay and record.origin_topic not in (record.topic, *inbox.topics):
+        if inbox.is_foreign(record):
             message = f"the event is from the topic {record.origin_topic!r}, which this member does not read"
             raise RejectedError("permanent", f"{message}; give consumers with different topics different groups")
         if record.offset < inbox.suspects.get(place, 0) and not inbox.applied[place] and record.attempts == 1:

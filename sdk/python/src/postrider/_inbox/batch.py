@@ -72,7 +72,7 @@ class Batches:
         place, entry = (record.topic, record.partition), self._inbox.handlers._types.get(record.type)
         # Any event of the last owner's last batch may have killed it, which only single attempts can show.
         is_suspect = record.offset < self._inbox.suspects.get(place, 0) and self._inbox.applied[place] < self.size
-        is_foreign = record.is_replay and record.origin_topic not in self._inbox.topics
+        is_foreign = self._inbox.is_foreign(record)
         return bool(record.id and entry and not is_suspect and not is_foreign and self._inbox.host.can_batch(entry))
 
 

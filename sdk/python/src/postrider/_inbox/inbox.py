@@ -86,6 +86,10 @@ class Inbox:
             return error
         return None
 
+    def is_foreign(self, record: Delivery) -> bool:
+        """Reports whether this is the replay of an event from a topic that this member does not read."""
+        return record.is_replay and record.origin_topic not in (record.topic, *self.topics)
+
     def look_up_after_original(self, connection: Connection, record: Delivery) -> tuple[bool, bool]:
         """The events before the original may have been parked since the last lookup."""
         with independent_of_event():

@@ -43,6 +43,7 @@ class _Keys:
     loaded: frozenset[str | None] = frozenset()
     loaded_at: float = -math.inf
     added: dict[str | None, float] = field(default_factory=dict)
+    is_loading: bool = False
 
 
 class ParkedTable:
@@ -187,8 +188,10 @@ class ParkedTable:
         """Another member may have parked a backfilled record's key, so the keys must be newer than its fetch."""
         with self._lock:
             keys, began = self._topics.get(topic) or self._topics.setdefault(topic, _Keys()), time.monotonic()
-        if began - keys.loaded_at <= RELOAD_AFTER and keys.loaded_at >= since:
-            return keys
+            # One worker loads them a little early, or all would do it at once when they expire.
+            if began - keys.loaded_at <= RELOAD_AFTER * (1 if keys.is_loading else 0.8) and keys.loaded_at >= since:
+                return keys
+            keys.is_loading = True
         row = {"group": self._group, "topic": topic}
         with on_primary(connection):
             if keys.loaded_at == -math.inf:  # Older members leave the rows of events that they have applied.
@@ -199,7 +202,7 @@ class ParkedTable:
             loaded = frozenset(key and as_text(key) for key in run(connection, distinct, row).scalars())
         with self._lock:
             if began > keys.loaded_at:
-                keys.loaded, keys.loaded_at = loaded, began
+                keys.loaded, keys.loaded_at, keys.is_loading = loaded, began, False
                 keys.added = {key: at for key, at in keys.added.items() if at >= began}
         return keys
 

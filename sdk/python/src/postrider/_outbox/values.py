@@ -50,6 +50,10 @@ class _Class(NamedTuple):
     has_plain_class: bool  # It or a base is no dataclass, and has a constructor that may set attributes.
     annotated: list[tuple[str, TypeAdapter[Any]]]
 
+    def may_lose(self, dumped_fields: int) -> bool:
+        """Reports whether a dump with so many fields may lack one of the object's attributes."""
+        return dumped_fields < (len(self.written) or 1) or self.is_row or self.has_plain_class
+
 
 @lru_cache(maxsize=1024)
 def _describe(cls: Any) -> _Class | None:  # noqa: ANN401 - It is any class.
@@ -111,7 +115,7 @@ def _are_flat(items: Sequence[object], dumps: Collection[Any]) -> bool:
     if isinstance(items[0], RootModel):
         return False
     cls = _describe(kinds.pop())
-    if cls and (cls.annotated or cls.is_row or cls.has_plain_class or min(map(len, dumps)) < (len(cls.written) or 1)):
+    if cls and (cls.annotated or cls.may_lose(min(map(len, dumps)))):
         return False
     values = list(chain.from_iterable(map(dict.values, dumps)))
     types = set(map(type, values))
@@ -130,7 +134,7 @@ def _in_object(value: object, dump: dict[Any, Any], config: Mapping[str, Any] | 
             if name in dump and dump[name] != adapter.dump_python(getattr(value, name), warnings=False):
                 reason = "has a serializer that is ignored in a plain dataclass; use pydantic.dataclasses.dataclass"
                 yield Finding(f".{name}", Lost(reason), None)
-        if len(dump) < len(cls.written) or not dump or cls.is_row or cls.has_plain_class:
+        if cls.may_lose(len(dump)):
             yield from _missing(value, dump, cls)
     for name, dumped in dump.items():
         if type(dumped) in _SAFE or (type(dumped) is float and math.isfinite(dumped)):

@@ -12,6 +12,7 @@ from sqlalchemy.exc import InvalidRequestError
 from sqlalchemy.orm import Session, SessionTransaction
 
 from .._base.errors import UnavailableError
+from .._inbox import postgres
 from .._inbox.host import ADVICE, ROLLED_BACK
 from . import private
 from .connection import keep_savepoints
@@ -171,6 +172,8 @@ class HandlerSession(Session):
         finally:
             private.swap_flushing(self, flushing)
         if bind is inbox or bind is inbox.engine:
+            if inbox.dialect.driver in ("psycopg2", "asyncpg") and not (inbox.invalidated or inbox.closed):
+                postgres.keep_in_transaction(inbox.connection.driver_connection, inbox.connection.rollback)
             return inbox
         if same_database(bind.engine, inbox.engine):
             raise UnavailableError(f"the session chose another engine, whose changes {ESCAPES}")

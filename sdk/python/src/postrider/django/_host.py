@@ -135,9 +135,8 @@ class Alias(Host):
 
 
 def _in_a_transaction(execute: Callable[..., object], sql: str, values: object, many: bool, context: Any) -> object:  # noqa: ANN401
-    """psycopg2 misses a handler's own ROLLBACK or COMMIT, and would let each later statement commit by itself."""
-    if (driver := context["connection"].connection).info.transaction_status == postgres.IDLE:
-        driver.rollback()  # It then begins another.
+    driver = context["connection"].connection
+    postgres.keep_in_transaction(driver, driver.rollback)
     return execute(sql, values, many, context)
 
 

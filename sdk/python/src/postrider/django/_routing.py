@@ -8,6 +8,7 @@ from typing import Any
 from django.apps import apps
 from django.conf import settings
 from django.db import DEFAULT_DB_ALIAS, connections, router
+from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.utils import ConnectionRouter
 
 from .._base.errors import UnavailableError
@@ -105,14 +106,18 @@ def _just_saved() -> list[str]:
 
 
 def _open_transactions() -> list[object]:
-    return [_private.transaction_of(w) for w in connections.all(initialized_only=True) if _private.is_atomic(w)]
+    return [_private.transaction_of(wrapper) for wrapper in _in_transactions()]
+
+
+def _in_transactions() -> list[BaseDatabaseWrapper]:
+    return [wrapper for wrapper in connections.all(initialized_only=True) if _private.is_atomic(wrapper)]
 
 
 def only_database(function: str, *also: str) -> str:
     """Any database that is in a transaction, or that a router writes, could hold the caller's change."""
     if len(connections.settings) == 1:
         return DEFAULT_DB_ALIAS
-    found = {each.alias for each in connections.all(initialized_only=True) if _private.is_atomic(each)}.union(also)
+    found = {wrapper.alias for wrapper in _in_transactions()}.union(also)
     remedy = "pass using= with the alias of the one that has the change and its outbox"
     try:
         found.update(map(router.db_for_write, apps.get_models() if settings.DATABASE_ROUTERS else ()))

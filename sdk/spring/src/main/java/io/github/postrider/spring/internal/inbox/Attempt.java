@@ -249,8 +249,7 @@ public record Attempt(Inbox inbox, Delivery delivery) {
         if (standing.behind()) {
             throw new Failure(Kind.BEHIND, "an earlier event of its key is parked");
         }
-        if (!delivery.originTopic.equals(delivery.record.topic())
-                && !inbox.properties.options().topics().contains(delivery.originTopic)) {
+        if (inbox.isForeign(delivery)) {
             throw new Failure(Kind.PERMANENT, "the event is from the topic " + Names.printable(delivery.originTopic)
                     + ", which this member does not read; give consumers with different topics different groups");
         }

@@ -69,8 +69,7 @@ public record Batches(GroupSettings properties, Inbox inbox, Handlers handlers, 
     /** Any event of the last owner's last batch may have killed it, which only single attempts can show. */
     private boolean isUsual(Delivery delivery) {
         return delivery.id != null && handlers.types().contains(delivery.type) && !aloneTypes.contains(delivery.type)
-                && !delivery.isSuspect(properties.options().batch())
-                && (!delivery.replayed || properties.options().topics().contains(delivery.originTopic));
+                && !delivery.isSuspect(properties.options().batch()) && !inbox.isForeign(delivery);
     }
 
     private boolean hasSameTimeout(Delivery one, Delivery other) {

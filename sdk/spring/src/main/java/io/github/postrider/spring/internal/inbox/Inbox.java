@@ -78,6 +78,12 @@ public final class Inbox {
         return !delivery.isDiscard() && type != null && handlers.ignores(type, properties.options().ignoredTypes());
     }
 
+    /** Reports whether this is the replay of an event from a topic that this member does not read. */
+    boolean isForeign(Delivery delivery) {
+        return !delivery.originTopic.equals(delivery.record.topic())
+                && !properties.options().topics().contains(delivery.originTopic);
+    }
+
     /** Does what the start cannot while the database is down. */
     void prepare() {
         if (!prepared) {

@@ -44,6 +44,7 @@ public final class ParkedTable {
         final Map<String, Long> added = new HashMap<>();
         Set<String> loaded = new HashSet<>();
         Long loadedAt;
+        boolean loading;
     }
 
     private record OfKey(Sql sql, String group, String topic, String key) implements ParkedOrder.Rows {
@@ -257,10 +258,12 @@ public final class ParkedTable {
         boolean isFirst;
         synchronized (keys) {
             isFirst = keys.loadedAt == null;
-            if (!isFirst && began - keys.loadedAt <= RELOAD_AFTER.toNanos()
+            // One worker loads them a little early, or all would do it at once when they expire.
+            if (!isFirst && began - keys.loadedAt <= RELOAD_AFTER.toNanos() * (keys.loading ? 1 : 0.8)
                     && (since == null || keys.loadedAt - since >= 0)) {
                 return keys;
             }
+            keys.loading = true;
         }
         List<String> loaded = apart.run(sql -> {
             if (isFirst) { // Older members leave the rows of events that they have applied.
@@ -274,6 +277,7 @@ public final class ParkedTable {
             if (keys.loadedAt == null || began - keys.loadedAt > 0) {
                 keys.loaded = new HashSet<>(loaded);
                 keys.loadedAt = began;
+                keys.loading = false;
                 keys.added.values().removeIf(at -> at - began < 0);
             }
         }

@@ -13,6 +13,7 @@ import io.github.postrider.spring.internal.base.GroupSettings;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Objects;
 import java.util.Random;
@@ -75,6 +76,31 @@ class PartitionConcurrencyTest {
         assertThat(beginAll()).isEmpty();
         backlog.end(earlier.get(1), null);
         assertThat(beginAll()).isEqualTo(again);
+    }
+
+    @Test
+    void slowRetriesLeaveNewEventsTheirShare() {
+        add(IntStream.range(0, 2050).mapToObj(n -> (n < 50 ? "bad" : "good") + n).toArray(String[]::new));
+        var slow = new Failure(Kind.RETRIABLE, "");
+        for (int failed = 0; failed < 50; failed++) {
+            backlog.end(backlog.begin(), slow);
+        }
+        var ends = new LinkedHashMap<Delivery, Integer>();
+        int applied = 0;
+        for (int second = 1; second <= 200; second++) {
+            now += Duration.ofSeconds(1).toNanos();
+            for (Delivery running : List.copyOf(ends.keySet())) {
+                if (ends.remove(running, second)) {
+                    backlog.end(running, running.record.offset() < 50 ? slow : null);
+                    applied += running.record.offset() < 50 ? 0 : 1;
+                }
+            }
+            backlog.takeCopies();
+            for (Delivery begun : beginAll()) {
+                ends.put(begun, second + (begun.record.offset() < 50 ? 10 : 1));
+            }
+        }
+        assertThat(applied / (3 * 200.0)).isBetween(0.4, 0.9);
     }
 
     @ParameterizedTest
