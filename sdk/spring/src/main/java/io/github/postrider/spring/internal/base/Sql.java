@@ -116,7 +116,8 @@ public record Sql(Connection connection, Database database, int timeoutSeconds, 
     }
 
     public PreparedStatement prepare(String statement, Object... parameters) throws SQLException {
-        var prepared = connection.prepareStatement(statement.replace(" inbox_", " " + prefix + "inbox_"));
+        var prepared = connection.prepareStatement(
+                prefix.isEmpty() ? statement : statement.replace(" inbox_", " " + prefix + "inbox_"));
         if (timeoutSeconds > 0) {
             prepared.setQueryTimeout(timeoutSeconds);
         }

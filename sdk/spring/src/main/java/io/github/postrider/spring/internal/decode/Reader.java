@@ -99,7 +99,12 @@ public final class Reader {
     }
 
     private static String firstOf(String... texts) {
-        return Stream.of(texts).filter(text -> !text.isEmpty()).findFirst().orElse("");
+        for (String text : texts) {
+            if (!text.isEmpty()) {
+                return text;
+            }
+        }
+        return "";
     }
 
     /** It throws a Failure, or what the service's decoder has thrown. */

@@ -3,12 +3,14 @@ package io.github.postrider.spring.internal.inbox;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
 import io.github.postrider.spring.internal.backlog.Delivery;
+import io.micrometer.core.instrument.Counter;
 import io.micrometer.core.instrument.Gauge;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.Tags;
 import io.micrometer.core.instrument.Timer;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.LongStream;
@@ -26,6 +28,7 @@ public final class MicrometerMetrics extends Metrics {
 
     private final MeterRegistry registry;
     private final String group;
+    private final Map<List<String>, Counter> processed = new ConcurrentHashMap<>();
     private final Map<String, Timer> durations = new ConcurrentHashMap<>();
     private final Map<Series, Gauge> gauges = new HashMap<>();
     private volatile Map<Series, Long> values = Map.of();
@@ -47,7 +50,8 @@ public final class MicrometerMetrics extends Metrics {
 
     @Override
     public void attempted(Delivery delivery, String result, long nanos) {
-        registry.counter("inbox.processed", tags(delivery.originTopic).and("result", result)).increment();
+        processed.computeIfAbsent(List.of(delivery.originTopic, result),
+                it -> registry.counter("inbox.processed", tags(it.get(0)).and("result", result))).increment();
         durations.computeIfAbsent(delivery.originTopic, topic -> Timer.builder("inbox.process.duration")
                 .tags(tags(topic)).serviceLevelObjectives(BUCKETS).register(registry)).record(nanos, NANOSECONDS);
     }
