@@ -47,16 +47,17 @@ test_spring() {
     stage 'spring, Lombok and Kotlin on Boot 4' test_event_classes -Pon-boot4
 }
 
-# test_libraries_briefly is for the default tier. The suites run side by side, and so do Python's slowest files, which mostly wait.
+# test_libraries_briefly is for the default tier. The suites run side by side, and Python's, which mostly waits, in three parts.
 test_libraries_briefly() {
-    local spring slow status=0 slowest=(tests/test_{consumer,released_revisions}.py)
-    maven --file "$SPRING_SDK" -DexcludedGroups=wide test >"$WORK/spring.log" 2>&1 &
-    spring=$!
-    PYTEST_ADDOPTS=${slowest[*]} run_pytest >"$WORK/slowest.log" 2>&1 &
-    slow=$!
-    PYTEST_ADDOPTS=${slowest[*]/#/--ignore=} run_pytest || status=1
-    wait "$spring" || status=1
-    wait "$slow" || status=1
-    cat "$WORK/spring.log" "$WORK/slowest.log"
+    local job part status=0 jobs=()
+    maven --file "$SPRING_SDK" -DexcludedGroups=wide test >"$WORK/library-spring.log" 2>&1 &
+    jobs+=($!)
+    for part in 0 1 2; do
+        PYTEST_ADDOPTS=$(cd "$PYTHON_SDK" && printf '%s\n' tests/test_*.py | awk "NR % 3 == $part") \
+            run_pytest >"$WORK/library-python-$part.log" 2>&1 &
+        jobs+=($!)
+    done
+    for job in "${jobs[@]}"; do wait "$job" || status=1; done
+    cat "$WORK"/library-*.log
     return $status
 }
