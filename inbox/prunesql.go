@@ -58,7 +58,9 @@ func (b *Inbox) postgresPrune(clock string) pruneSQL {
 		list: "SELECT count(*), array_agg(id)::text FROM (SELECT " + id + " AS id, row_number() OVER () - 1 AS n FROM " + table +
 			" WHERE " + group + " = $1 AND " + at + " >= $2::timestamptz AND " + at + " < $3::timestamptz LIMIT $4) AS old GROUP BY n / $5 ORDER BY min(n)",
 		// A row may have been replaced since it was listed. IS TRUE keeps the planner from using the index of the time for that.
-		removeListed: "DELETE FROM " + table + " WHERE " + group + " = $1 AND " + id + " = ANY ($2) AND (" + at + " < $3::timestamptz) IS TRUE",
+		// The subquery hides the name from the planner, which would scan a group that its statistics lack. It has the column's type.
+		removeListed: "DELETE FROM " + table + " WHERE " + group + " = (SELECT COALESCE($1, (NULL::" + table + ")." + group + ")) AND " +
+			id + " = ANY ($2) AND (" + at + " < $3::timestamptz) IS TRUE",
 	}
 }
 

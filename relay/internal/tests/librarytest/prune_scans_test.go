@@ -20,17 +20,32 @@ func TestInbox_Prune_DoesNotReadAReusedTableForEachBatch(t *testing.T) {
 		b.apply(t).exec(t, fmt.Sprintf(`INSERT INTO inbox_events SELECT 'inventory', md5(n::text),
 			now() - CASE WHEN n %% %d = 0 THEN interval '1 day 1 second' ELSE interval '0' END FROM generate_series(1, %d) n`, rows/expired, rows),
 			"VACUUM ANALYZE inbox_events")
-		db := b.open(t, url.Values{"search_path": {b.name}})
-		pruned, err := inbox.New(b.dialect, "inventory", inbox.Options{}).Prune(t.Context(), db, inbox.PruneOptions{OlderThan: day, Batch: 10, Pause: -1})
-		require.NoError(t, err)
-		require.EqualValues(t, expired, pruned.Notes)
-		require.NoError(t, db.Close()) // A session reports its statistics as it ends.
-		const statistics = " FROM pg_stat_user_tables WHERE relid = 'inbox_events'::regclass"
-		require.Eventually(t, func() bool { return one[int](t, b, "SELECT n_tup_del"+statistics) == expired }, time.Minute, 20*time.Millisecond)
-		read := one[int](t, b, "SELECT seq_tup_read + idx_tup_fetch"+statistics)
-		require.GreaterOrEqual(t, read, expired)
-		require.Less(t, read, 4*rows)
+		require.Less(t, rowsReadByPrune(t, b, expired, 10), 4*rows)
 	}, outbox.Postgres)
+}
+
+// The statistics also lack a group that has just been renamed.
+func TestInbox_Prune_DoesNotReadANewGroupForEachBatch(t *testing.T) {
+	t.Parallel()
+	on(t, func(t *testing.T, b *base) {
+		const rows, fill = 10_000, "INSERT INTO inbox_events SELECT '%s', md5(n::text), now() - interval '1 day 1 second' FROM generate_series(1, %d) n"
+		b.apply(t).exec(t, "ALTER TABLE inbox_events SET (autovacuum_enabled = false)",
+			fmt.Sprintf(fill, "other", rows), "ANALYZE inbox_events", fmt.Sprintf(fill, "inventory", rows))
+		require.Less(t, rowsReadByPrune(t, b, rows, 100), 10*rows)
+	}, outbox.Postgres)
+}
+
+func rowsReadByPrune(t *testing.T, b *base, expired, batch int) int {
+	db := b.open(t, url.Values{"search_path": {b.name}})
+	pruned, err := inbox.New(b.dialect, "inventory", inbox.Options{}).Prune(t.Context(), db, inbox.PruneOptions{OlderThan: day, Batch: batch, Pause: -1})
+	require.NoError(t, err)
+	require.EqualValues(t, expired, pruned.Notes)
+	require.NoError(t, db.Close()) // A session reports its statistics as it ends.
+	const statistics = " FROM pg_stat_user_tables WHERE relid = 'inbox_events'::regclass"
+	require.Eventually(t, func() bool { return one[int](t, b, "SELECT n_tup_del"+statistics) == expired }, time.Minute, 20*time.Millisecond)
+	read := one[int](t, b, "SELECT seq_tup_read + idx_tup_fetch"+statistics)
+	require.GreaterOrEqual(t, read, expired)
+	return read
 }
 
 func TestInbox_Prune_IDsThatNeedQuotes(t *testing.T) {

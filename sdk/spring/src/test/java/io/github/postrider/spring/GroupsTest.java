@@ -149,6 +149,7 @@ class GroupsTest extends OnKafka {
         "consumers.spring_audit.topics=t consumers.idle.topics=t, the group idle has no handler",
         "consumers.spring_audit.topics=t consumers.spring_audit.retry-fro=1s, retry-fro",
         "consumers.spring_audit.topics=t consumers.spring_audit.schema=s, audit.schema] were left unbound",
+        "consumers.spring_audit.topics=t consumers.spring_audit.partition-concurrency=2, concurrency of 1; raise that",
         "consumers.spring_audit.topics=t on-failure=hold, apply to one group each",
         "consumers.spring_audit.topics=t group=spring_audit topics=t, in one place"})
     void groupThatCouldNotWorkFailsTheStart(String settings, String advice) throws IOException {
