@@ -3,7 +3,7 @@ module github.com/postrider/postrider/payload
 go 1.25.0
 
 require (
-	github.com/postrider/postrider v0.0.0-20270110075151-2d6b5c563b5a
+	github.com/postrider/postrider v0.0.0-20270110132836-915eca8e0a8b
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
 	github.com/stretchr/testify v1.12.1
 	github.com/tink-crypto/tink-go/v2 v2.9.0

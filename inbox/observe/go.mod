@@ -3,7 +3,7 @@ module github.com/postrider/postrider/inbox/observe
 go 1.25.0
 
 require (
-	github.com/postrider/postrider v0.0.0-20270110075151-2d6b5c563b5a
+	github.com/postrider/postrider v0.0.0-20270110132836-915eca8e0a8b
 	github.com/prometheus/client_golang v1.23.2
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.46.0
