@@ -27,7 +27,7 @@ require (
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.2.1
 	github.com/postrider/postrider v0.0.0-20270110132836-915eca8e0a8b
-	github.com/postrider/postrider/payload v0.0.0-20270110081748-60c9d26b246d
+	github.com/postrider/postrider/payload v0.0.0-20270110132837-783415f6be75
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
 	github.com/spf13/cobra v1.10.2

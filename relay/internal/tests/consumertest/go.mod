@@ -7,8 +7,8 @@ require (
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
-	github.com/postrider/postrider v0.0.0-20270110075151-2d6b5c563b5a
-	github.com/postrider/postrider/payload v0.0.0-20270110081748-60c9d26b246d
+	github.com/postrider/postrider v0.0.0-20270110132836-915eca8e0a8b
+	github.com/postrider/postrider/payload v0.0.0-20270110132837-783415f6be75
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
