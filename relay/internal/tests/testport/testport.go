@@ -4,6 +4,7 @@ package testport
 import (
 	"net"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -13,7 +14,7 @@ import (
 func Reserve(t testing.TB) *net.TCPAddr {
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	defer func() { _ = listener.Close() }()
+	defer stopListening(t, listener)
 	client, err := new(net.Dialer).DialContext(t.Context(), "tcp", listener.Addr().String())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = client.Close() })
@@ -21,4 +22,18 @@ func Reserve(t testing.TB) *net.TCPAddr {
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = accepted.Close() })
 	return listener.Addr().(*net.TCPAddr)
+}
+
+// stopListening waits until the port refuses connections. A process that another test has just forked holds a copy of the
+// listener until its exec, and would pass for the server.
+func stopListening(t testing.TB, listener net.Listener) {
+	require.NoError(t, listener.Close())
+	for {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", listener.Addr().String())
+		if err != nil {
+			return
+		}
+		_ = conn.Close()
+		time.Sleep(time.Millisecond)
+	}
 }

@@ -241,6 +241,7 @@ def _fit_concurrency(host: Host, wanted: int) -> int:
     if host.database == "sqlite":
         return 1
     if host.max_connections is not None and wanted > (limit := max(1, host.max_connections - 1)):
-        log.warning("concurrency is %d instead of %d; enlarge the connection pool for more", limit, wanted)
+        message = "concurrency is %d instead of %d; enlarge the connection pool to %d for that"
+        log.warning(message, limit, wanted, wanted + 1)
         return limit
     return wanted
