@@ -88,7 +88,7 @@ func (b opsBed) outboxJobs(ctx context.Context, _ *kadm.Client) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(archive)
+	defer func() { _ = os.RemoveAll(archive) }()
 	return b.timeJobs(ctx, []job{
 		{"events replay, one key", []string{"events", "replay", "--key", orderKey(1, b.s.keys), "--since", "6h", "--until", "1s"}},
 		{"events erase", []string{"events", "erase", "--key", orderKey(2, b.s.keys), "--reason", "bench"}},
